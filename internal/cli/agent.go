@@ -28,12 +28,12 @@ import (
 
 type agentCommand struct{ stderr io.Writer }
 
-func (*agentCommand) Synopsis() string { return "Contend for the configured addresses and serve them" }
+func (*agentCommand) Synopsis() string { return "Serve the configured addresses, or stand by for them" }
 
 func (c *agentCommand) Help() string {
 	fs, _, _ := c.flags(nil)
 	return help("agent [-config=FILE|DIR ...] [options]", `
-  Contends for the lock of every configured address. While it holds the lock of
+  Competes for the lock of every configured address. While it holds the lock of
   an address, it binds and announces that address. It runs until SIGTERM or
   SIGINT stops it. A lost lock, session or address, or an address conflict, also
   ends it, and the scheduler must then start it again.

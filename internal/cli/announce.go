@@ -29,8 +29,8 @@ func (c *announceCommand) Help() string {
   unbinds the address. If the process is killed, the kernel removes the address
   within 4 s.
 
-  It starts only if no other station answers for the address, and exits if another
-  station claims it. If two announcers run at the same time, the one with the
+  It starts only if no other machine answers for the address, and exits if another
+  machine claims it. If two announcers run at the same time, the one with the
   higher MAC exits. It sends the first five announcements within 4.4 s, then one
   every interval.
 
@@ -42,7 +42,7 @@ func (c *announceCommand) Help() string {
   -unmanaged-ip.
 
   Exit codes: 0 stopped, all announcements sent, or -watch=quit and another
-  station has the address, 1 failure, 2 usage, 5 another station has the address.`, c.flags(nil).FlagSet)
+  machine has the address, 1 failure, 2 usage, 5 another machine has the address.`, c.flags(nil).FlagSet)
 }
 
 // announceFlags are the flags of the command, before they are checked.
@@ -60,14 +60,14 @@ func (c *announceCommand) flags(out io.Writer) *announceFlags {
 	f.StringVar(&f.ip, "ip", "", "the `address` to announce, with an optional prefix length (default: /32 or /128)")
 	f.StringVar(&f.iface, "interface", "", "`interface` to announce on (default: the one whose subnet contains the address)")
 	f.StringVar(&f.mac, "mac", "", "`MAC` to announce the address for (default: that of the interface)")
-	f.StringVar(&f.target, "target", "", "`MAC` of the only station to send announcements to (default: all stations)")
+	f.StringVar(&f.target, "target", "", "`MAC` of the only machine to send announcements to (default: all machines)")
 	f.Var(&f.interval, "interval", "`duration` between two announcements")
 	f.Var(&f.delay, "delay", "`duration` to wait before starting")
 	f.Var(&f.jitter, "jitter", "`duration` by which an interval may be shorter or longer (default 1s, or a tenth of an interval below 10s)")
-	f.StringVar(&f.watch, "watch", string(announce.WatchFail), "`fail|quit|log|no` if another station has the address: exit 5, exit 0, log it, or do not check")
-	f.Var(&f.watchDelay, "watch-delay", "`duration` after the first announcement during which claims of other stations are ignored")
+	f.StringVar(&f.watch, "watch", string(announce.WatchFail), "`fail|quit|log|no` if another machine has the address: exit 5, exit 0, log it, or do not check")
+	f.Var(&f.watchDelay, "watch-delay", "`duration` after the first announcement during which claims of other machines are ignored")
 	f.BoolVar(&f.immediately, "watch-immediately", false, "watch from the start, also during -delay")
-	f.Var(&f.wait, "wait", "`duration` to wait at the start for another station to release the address")
+	f.Var(&f.wait, "wait", "`duration` to wait at the start for another machine to release the address")
 	f.BoolVar(&f.request, "arp-request", false, "announce by gratuitous ARP requests (default: requests and replies)")
 	f.BoolVar(&f.reply, "arp-reply", false, "announce by gratuitous ARP replies (default: requests and replies)")
 	f.BoolVar(&f.unmanaged, "unmanaged-ip", false, "neither bind nor unbind the address")

@@ -5,12 +5,10 @@
 package cli
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
@@ -113,26 +111,4 @@ func parseCommandLine(args []string) (line commandLine) {
 		}
 	}
 	return line
-}
-
-// overview returns the help text of the program, which lists its commands.
-func overview(commands map[string]command) string {
-	text := "Usage: consul-vip [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n"
-	for _, name := range slices.Sorted(maps.Keys(commands)) {
-		text += fmt.Sprintf("    %-11s %s\n", name, commands[name].Synopsis())
-	}
-	return text
-}
-
-// help returns the help text of a command: its usage, its description and its
-// flags. fs may be nil.
-func help(usage, text string, fs *flag.FlagSet) string {
-	var b strings.Builder
-	b.WriteString("Usage: consul-vip " + usage + "\n" + text + "\n")
-	if fs != nil {
-		b.WriteString("\nOptions:\n\n")
-		fs.SetOutput(&b)
-		fs.PrintDefaults()
-	}
-	return strings.TrimRight(b.String(), "\n")
 }

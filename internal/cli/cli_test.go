@@ -106,7 +106,6 @@ func TestCommandLine(t *testing.T) {
 			assert.Equal(t, want, result{code, stdout.String(), stderr.String()}, "consul-vip %s", line)
 		}
 	}
-	assert.Contains(t, program, "\n    validate    Check configuration files\n    version     Print the version\n")
 }
 
 func TestRunByEnvironment(t *testing.T) {

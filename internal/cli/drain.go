@@ -21,7 +21,7 @@ func (*drainCommand) Synopsis() string { return "Move all addresses off a node" 
 func (c *drainCommand) Help() string {
 	f, _ := c.flags(nil)
 	return help("drain [-node=NODE] [-force] [options]", `
-  Makes a node transfer all its addresses to other nodes, and contend for none
+  Makes a node transfer all its addresses to other nodes, and take none
   until "consul-vip undrain". The node keeps an address as long as no other node
   is eligible and fit for it. The command waits until the node has transferred all
   other addresses. The node stays drained when its agent restarts, and you can
@@ -148,11 +148,11 @@ func kept(list []operator.Kept) string {
 
 type undrainCommand struct{ stdout, stderr io.Writer }
 
-func (*undrainCommand) Synopsis() string { return "Let a node contend for addresses again" }
+func (*undrainCommand) Synopsis() string { return "Let a node take addresses again" }
 
 func (c *undrainCommand) Help() string {
 	return help("undrain [-node=NODE] [options]", `
-  Ends a drain: the node contends for its addresses again. The current owners
+  Ends a drain: the node may take its addresses again. The current owners
   keep the addresses, unless their configuration sets "preempt". This command
   does the same:
 

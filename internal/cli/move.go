@@ -37,7 +37,7 @@ func (c *moveCommand) Help() string {
   It needs write access to these keys, and read access to the other keys.
 
   Exit codes: 0 moved, 1 not moved, 2 usage. Nothing is written if the
-  node does not contend for the address or is drained. If the timeout expires, the
+  node is no standby for the address or is drained. If the timeout expires, the
   pin stays, but a request that the owner has not accepted is withdrawn.`, c.flags(nil).FlagSet)
 }
 

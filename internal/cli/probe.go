@@ -39,7 +39,7 @@ func (*probeCommand) Synopsis() string {
 
 func (c *probeCommand) Help() string {
 	return help("probe [ADDRESS ...] [-config=FILE|DIR ...] [-prefix=PREFIX] [options]", `
-  Probes the network for each ADDRESS, and shows all stations that answer, with their
+  Probes the network for each ADDRESS, and shows all machines that answer, with their
   MACs and response times. It claims no address, and does not need Consul.
 
   With -config or -prefix it probes every address that is configured, or that the

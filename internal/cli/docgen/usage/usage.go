@@ -14,7 +14,7 @@ type Command struct {
 	Synopsis string // one line that says what it does
 	Usage    string // its command line, such as "move ADDRESS [-to=NODE] [options]"
 	Text     string // the description, indented by two blanks
-	Flags    []Flag // by name
+	Flags    []Flag // in the order of the help text
 }
 
 // Flag is a flag of a command.
