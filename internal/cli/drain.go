@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/operator"
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 type drainCommand struct{ stdout, stderr io.Writer }
@@ -36,6 +38,7 @@ func (c *drainCommand) Help() string {
 
   Unless you add -force, it refuses these likely mistakes:
 
+    - a list or a pattern, such as h1,h2; run the command once for each node
     - a name that differs from a living member's only by case or a domain
     - Nomad's ID of a node, short or long, that names no node in Consul
     - no -node, if the Consul agent is on another host that has no member
@@ -74,6 +77,9 @@ func refuseMistake(ctx context.Context, o *operator.Operator, node string) error
 	refuse := func(format string, args ...any) error {
 		return fmt.Errorf("nothing is drained, because %s To drain a host of that name before it joins, add -force", fmt.Sprintf(format, args...))
 	}
+	if err := notOneNode(keys, node); err != nil {
+		return refuse("%v.", err)
+	}
 	if meant := operator.Lookalikes(keys, node); len(meant) > 0 {
 		return refuse("there is no member %s; did you mean %s?", node, strings.Join(meant, " or "))
 	}
@@ -91,6 +97,20 @@ func refuseMistake(ctx context.Context, o *operator.Operator, node string) error
 		return refuse("%s looks like Nomad's ID of a node, and names no node in Consul. Give -node one of the members: %s.", node, members)
 	}
 	return err
+}
+
+// plainName matches the characters of a host's name.
+var plainName = regexp.MustCompile(`^[\pL\pN._-]+$`)
+
+// notOneNode returns an error for a list or a pattern, such as "h1,h2" or "h*". Consul allows almost any name for a
+// node, so that of a member passes.
+func notOneNode(keys *state.State, name string) error {
+	_, member := keys.Members[name]
+	_, former := keys.Former[name]
+	if member || former || plainName.MatchString(name) {
+		return nil
+	}
+	return fmt.Errorf("%q is not the name of one node; run the command once for each node", name)
 }
 
 // drainResult is what drain and undrain print with -json.
@@ -175,6 +195,9 @@ func (c *undrainCommand) Run(args []string) int {
 		if !was {
 			text = node + " was not drained"
 			if keys, err := o.State(ctx); err == nil {
+				if err := notOneNode(keys, node); err != nil {
+					return err
+				}
 				text += operator.DidYouMean(node, slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Drains)))
 			}
 		}
@@ -189,8 +212,9 @@ type nodeFlags struct {
 }
 
 func newNodeFlags(name string, out io.Writer) nodeFlags {
-	f := newOperatorFlags(name, out).withJSON()
-	return nodeFlags{f, f.String("node", "", "name of the `node`; the default is the member that uses the local Consul agent")}
+	f := nodeFlags{newOperatorFlags(name, out).withJSON(), new(string)}
+	f.Var((*oneNode)(f.node), "node", "name of the `node`; the default is the member that uses the local Consul agent")
+	return f
 }
 
 // onNode runs a command for -node, or else for this host's instance, and returns the exit code.

@@ -119,6 +119,19 @@ type paths []string
 func (p *paths) String() string     { return strings.Join(*p, " ") }
 func (p *paths) Set(s string) error { *p = append(*p, s); return nil }
 
+// oneNode is the value of a flag that names a node. With a plain string, a repeated flag would silently drop the first node.
+type oneNode string
+
+func (n *oneNode) String() string { return string(*n) }
+
+func (n *oneNode) Set(name string) error {
+	if *n != "" && string(*n) != name {
+		return fmt.Errorf("the flag takes one node, and already names %s", *n)
+	}
+	*n = oneNode(name)
+	return nil
+}
+
 // seconds is the value of a flag: a duration such as 500ms, or a number of seconds.
 type seconds time.Duration
 

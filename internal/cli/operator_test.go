@@ -43,6 +43,28 @@ func TestDrainRefusesALookalike(t *testing.T) {
 	}
 }
 
+func TestAListOfNodesIsNoSuccess(t *testing.T) {
+	s := serveKV(t,
+		pair{"web/.members/h1", []byte(`{"node":"h1"}`), "s1"},
+		pair{"web/.members/rack 2", []byte(`{"node":"rack 2"}`), "s2"},
+		pair{"web/.drain/h8,h9", nil, ""},
+	)
+	fails := func(says string, args ...string) {
+		var stdout, stderr bytes.Buffer
+		assert.Equal(t, exitFailure, run(append(args, "-prefix=web", "-http-addr="+s.URL), &stdout, &stderr), args)
+		assert.Contains(t, stderr.String(), says, args)
+		assert.Empty(t, stdout.String(), args)
+	}
+	for _, nodes := range []string{"h1,h2", "h1 h2", "h1\nh2", "h1;h2", "h*", "h[1-2]", "h1.example.com,h2.example.com", "$NODE", "h1\r"} {
+		fails("is not the name of one node", "drain", "-node="+nodes)
+		fails("is not the name of one node", "undrain", "-node="+nodes)
+	}
+	const writes = "404"
+	fails(writes, "drain", "-node=rack 2") // Consul allows such a name
+	fails(writes, "drain", "-node=rack 3", "-force")
+	fails(writes, "undrain", "-node=h8,h9")
+}
+
 func TestCommandsInAnOutage(t *testing.T) {
 	serve := func(h http.HandlerFunc) string {
 		s := httptest.NewServer(h)
