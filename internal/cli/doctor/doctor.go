@@ -59,6 +59,7 @@ var checks = []check{
 	{"consul-sessions", ofConsul(consulSessions), "a setting of Consul endangers the session"},
 	{"consul-id", ofConsul(consulID), ""},
 	{"consul-unit", consulUnit, ""},
+	{"shutdown", shutdown, ""},
 	{"acl", permissions, ""},
 	{"node-name", ofKeys(nodeName), ""},
 	{"members", ofKeys(members), ""},

@@ -63,6 +63,7 @@ type Facts struct {
 
 	Nomad    *Nomad // nil if unknown; without addresses if this host has no client
 	NomadErr error
+	Shutdown *Shutdown // nil unless Nomad may run the agent, and Consul has a unit
 }
 
 // Link is an interface with the floating addresses that belong on it.
@@ -127,6 +128,7 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task,
 	}
 	f.Nomad, f.NomadErr = readNomad(ctx, f.Addrs)
 	f.readSupervisors(ctx)
+	f.readShutdown(ctx)
 	f.readResults(ctx, client)
 	f.readServices(ctx, client)
 	f.readProbes(ctx)
