@@ -4,13 +4,10 @@ package command
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -59,15 +56,12 @@ func Run(ctx context.Context, args, env []string) Result {
 	ended := make(chan struct{})
 	go func() {
 		awaitFile(cmd.Path)
-		running.RLock()
-		err = cmd.Start()
+		err = running.start(cmd)
 		if err != nil {
-			running.RUnlock()
 			close(ended)
 			return
 		}
-		err = cmd.Wait()
-		running.RUnlock()
+		err = running.wait(cmd)
 		_ = kill() // its children; an error says that there is none
 		close(ended)
 		reap(cmd.Process.Pid)
@@ -102,12 +96,7 @@ func awaitFile(path string) {
 // group of their own: timeout(1) makes one for what it runs. An error says that the first has ended.
 func killSession(session int) error {
 	err := unix.Kill(-session, unix.SIGKILL)
-	entries, _ := os.ReadDir("/proc")
-	for _, e := range entries {
-		pid, failed := strconv.Atoi(e.Name())
-		if failed != nil {
-			continue // no process
-		}
+	for _, pid := range processes() {
 		if of, failed := unix.Getsid(pid); failed == nil && of == session {
 			_ = unix.Kill(pid, unix.SIGKILL)
 		}
@@ -129,29 +118,6 @@ func endsWith(ctx context.Context, ended <-chan struct{}) bool {
 	case <-time.After(killTime):
 		return false
 	}
-}
-
-// running is locked for reading by each program that runs.
-var running sync.RWMutex
-
-// reap waits for what a program leaves behind, if this process is the first of a container: nobody else
-// would. First come the killed children of its group. Others have left the group, as those of busybox's
-// timeout(1) do; one that ends later is found after a later program.
-func reap(group int) {
-	for reaped(-group, 0) {
-	}
-	if os.Getpid() != 1 || !running.TryLock() {
-		return // it would take the result of a program that runs
-	}
-	defer running.Unlock()
-	for reaped(-1, unix.WNOHANG) {
-	}
-}
-
-// reaped waits for a child, and reports whether there may be another one.
-func reaped(pid, options int) bool {
-	child, err := unix.Wait4(pid, nil, options, nil)
-	return child > 0 || errors.Is(err, unix.EINTR)
 }
 
 // Reason is the error with the first line of the output; nil if the program succeeded.

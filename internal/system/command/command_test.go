@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -141,28 +140,35 @@ func cancelAfterSuccess(t *testing.T) command.Result {
 	return <-result
 }
 
-// The first process of a container inherits what programs leave behind.
+// The first process of a container inherits what programs leave behind. While checks hang, some program runs at every moment.
 func TestLeavesNoZombies(t *testing.T) {
 	if os.Getpid() != 1 {
-		cmd := exec.Command(os.Args[0], "-test.run=^TestLeavesNoZombies$")
-		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER | syscall.CLONE_NEWPID}
-		out, err := cmd.CombinedOutput()
-		if errors.Is(err, fs.ErrPermission) {
+		container := []string{"--map-root-user", "--pid", "--fork", "--mount-proc"}
+		if exec.Command("unshare", append(container, "true")...).Run() != nil {
 			t.Skip("this user may not create namespaces")
 		}
+		out, err := exec.Command("unshare", append(container, os.Args[0], "-test.run=^TestLeavesNoZombies$")...).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return
 	}
-	for range 3 {
-		// One that has left the group, and ends after the program.
-		require.NoError(t, command.Run(t.Context(), []string{"sh", "-c", "setsid sleep 0.2 >/dev/null 2>&1 & sleep 0.1"}, nil).Err)
-	}
-	time.Sleep(500 * time.Millisecond)
-	require.NoError(t, command.Run(t.Context(), []string{"true"}, nil).Err)
+	t.Chdir(t.TempDir())
+	shell := func(script string) error { return command.Run(t.Context(), []string{"sh", "-c", script}, nil).Err }
+	hanging := make(chan error)
+	go func() { hanging <- shell("until [ -e end ]; do sleep 0.01; done; exit 3") }()
+
+	// The orphan leaves the group, and ends after the program.
+	require.NoError(t, shell("setsid sh -c 'echo $$ >orphan; sleep 0.2' >/dev/null 2>&1 & until [ -s orphan ]; do sleep 0.01; done"))
+	requireGone(t, "orphan")
+	require.NoError(t, shell("true"))
+	orphan, err := os.ReadFile("orphan")
+	require.NoError(t, err)
 	require.Eventually(t, func() bool {
-		var info unix.Siginfo
-		return errors.Is(unix.Waitid(unix.P_ALL, 0, &info, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil), unix.ECHILD)
-	}, 5*time.Second, 10*time.Millisecond)
+		_, err := os.Stat("/proc/" + strings.TrimSpace(string(orphan)))
+		return errors.Is(err, fs.ErrNotExist)
+	}, 5*time.Second, 10*time.Millisecond, "the zombie stays")
+
+	require.NoError(t, shell("touch end"))
+	require.EqualError(t, <-hanging, "exit status 3", "the result of the program that ran meanwhile")
 }
 
 // gone reports whether a process does not run any more: it may be a zombie, of which its new
