@@ -23,6 +23,7 @@ func TestConsulAgentOfAService(t *testing.T) {
 	for name, start := range scene.Followers {
 		scene.RunTries(t, "reload/"+name, func(t *testing.T) { reloadsMoveNothing(scene.NewIn(t, w), start) })
 	}
+	t.Run("away for a moment", func(t *testing.T) { refusalsMoveNothing(scene.NewIn(t, w)) })
 	t.Run("away for longer than the session", func(t *testing.T) { previousOwnerReturns(scene.NewIn(t, w)) })
 	for name, start := range scene.Followers {
 		t.Run("discard_check_output/"+name, func(t *testing.T) { deadWithoutOutput(scene.NewIn(t, w), start) })
@@ -74,6 +75,22 @@ func reloadsMoveNothing(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab
 	}
 	ownership.Unbroken()
 	s.Len(scene.Logged(owner, "a service is not fit"), unfit)
+}
+
+// refusalsMoveNothing closes the port of the owner's Consul agent for several runs of a service check.
+func refusalsMoveNothing(s *scene.Scene) {
+	owner, _ := followWeb(s, scene.Followers["service check"])
+	ownership, unfit := s.Ownership(owner), len(scene.Logged(owner, "a service is not fit"))
+	nft := func(rules string) {
+		_, err := owner.Host.Run(s.T.Context(), lab.Command{Args: []string{"nft", rules}})
+		s.NoError(err)
+	}
+	nft("table ip away { chain input { type filter hook input priority 0; tcp dport 8500 reject with tcp reset; }; }")
+	s.Pass(1300 * time.Millisecond)
+	nft("delete table ip away")
+	s.Pass(time.Second)
+	s.Len(scene.Logged(owner, "a service is not fit"), unfit)
+	ownership.Unbroken()
 }
 
 // previousOwnerReturns has the only instance of a service, whose check will not run during the test.

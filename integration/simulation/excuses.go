@@ -137,11 +137,6 @@ var excuses = []*excuse{
 		covers: "those for which that is so", bound: whileItLasts, manual: noBounds,
 	},
 	{
-		name: "flapping check", down: situation.waitsForCalm,
-		when:   "a host's service has changed six times in a minute",
-		covers: "those that require it, if no other host can serve them", bound: bound{lasts: flapWindow}, manual: noBounds,
-	},
-	{
 		name: "refused frames", down: situation.waitsToSend,
 		when:   "a host's kernel has refused a frame for an address",
 		covers: "that address, if no other host can serve it", bound: bound{lasts: longestBackOff}, manual: noBounds,

@@ -25,7 +25,6 @@ func (s situation) lacksConsul() bool {
 	return !s.anyHost(func(h *host) bool { return s.mayTake(h, s.addr) })
 }
 
-func (s situation) waitsForCalm() bool      { return s.waitsFor((*host).flaps) }
 func (s situation) waitsToSend() bool       { return s.waitsFor((*host).couldNotSend) }
 func (s situation) waitsAfterRelease() bool { return s.waitsFor((*host).holdsOff) }
 

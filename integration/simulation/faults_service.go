@@ -73,7 +73,7 @@ func servicesFlap(c *cluster, f fault) func() {
 	moves := c.moves()
 	for _, v := range c.base.VIPs {
 		limit := most
-		if v.Service != "" { // a pool follows each change of Consul's verdict, by one move
+		if v.Service != "" || v.WhenNoneFit == config.NoneFitRelease { // these follow each change, by one move
 			limit = (turns + 1) * len(c.hosts)
 		}
 		if n := moves[v.Addr()] - before[v.Addr()]; n > limit && c.theme == followedFaults {

@@ -88,7 +88,7 @@ func (h *host) witnessed() bool {
 		slices.ContainsFunc(h.cluster.hosts, func(o *host) bool { return o != h && !o.kernel.mute && n.hears(k, o.kernel) })
 }
 
-// flaps reports whether a check may flap that the host requires for an address.
+// flaps reports whether a flapping check may make the host unfit for an address.
 func (h *host) flaps(addr netip.Addr) bool {
 	h.cluster.mu.Lock()
 	defer h.cluster.mu.Unlock()
@@ -96,7 +96,7 @@ func (h *host) flaps(addr netip.Addr) bool {
 	if v.Service != "" { // Consul's checks do not flap
 		_, v.Require = splitRequired(v)
 	}
-	return slices.ContainsFunc(h.config.Checks, func(c config.Check) bool {
+	return v.WhenNoneFit != config.NoneFitRelease && slices.ContainsFunc(h.config.Checks, func(c config.Check) bool {
 		return slices.Contains(v.Require, c.Name) && h.handicaps.services[c.Service].flaps
 	})
 }

@@ -127,7 +127,7 @@ func (c *cluster) mayTake(h *host, addr netip.Addr) bool {
 
 // canServe reports whether such a host also has no reason to wait.
 func (c *cluster) canServe(h *host, addr netip.Addr) bool {
-	return c.mayTake(h, addr) && !h.backsOff(addr) && !h.holdsOff(addr)
+	return c.mayTake(h, addr) && !h.couldNotSend(addr) && !h.holdsOff(addr)
 }
 
 // works reports whether a host's process runs, is not stopping, and has a kernel and a link that work. A new process

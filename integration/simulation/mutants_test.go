@@ -163,7 +163,7 @@ var serviceMutations = []mutation{
 	{
 		"only the first of several checks counts",
 		"internal/agent/servicecheck.go",
-		"for _, name := range required {", "for _, name := range required[:min(len(required), 1)] {",
+		"for _, name := range v.Require {", "for _, name := range v.Require[:min(len(v.Require), 1)] {",
 		"the address has not moved", "TestAddressMovesWhenItsSecondCheckFails",
 	},
 	{

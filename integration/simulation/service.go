@@ -2,8 +2,9 @@ package simulation
 
 import (
 	"context"
-	"errors"
+	"net"
 	"slices"
+	"syscall"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
@@ -19,7 +20,7 @@ var (
 // services tells a process the health of its host's services.
 type services struct{ p *process }
 
-var errAgentAway = errors.New("the agent does not run")
+var errAgentAway = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 
 // ServiceInstances implements health.Services. The agent of a host answers without its
 // servers, and has one instance of each service.

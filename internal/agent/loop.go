@@ -48,6 +48,7 @@ type member interface {
 type Interfaces interface {
 	Find(addr netip.Addr, name string) (*net.Interface, error)
 	Locate(addr netip.Addr, name string, last netif.Place) (netif.Place, error)
+	Choose(addr netip.Addr) (netif.Place, error)
 }
 
 // Host is the interfaces and addresses of a machine: *netif.Host, adapted by hostKernel.
@@ -181,7 +182,7 @@ func (a *agent) onServiceStates() {
 
 // fitness returns why this host is not fit for an address, and why that is not known yet. Each may be nil.
 func (a *agent) fitness(v *config.VIP) (unfit, unknown error) {
-	unfit, unknown = a.services.fitness(v.Require)
+	unfit, unknown = a.services.fitness(v)
 	if v.Service == "" {
 		return unfit, unknown
 	}

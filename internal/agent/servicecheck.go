@@ -44,6 +44,12 @@ type serviceCheck struct {
 	since  time.Time // when logged last changed
 }
 
+// damped returns the state that operators see, in which flapping counts as a failure.
+func (c *serviceCheck) damped() health.State {
+	state, _ := c.state.Get()
+	return state.Damped()
+}
+
 // update starts and stops checks to match a configuration.
 func (s *serviceChecks) update(to *config.Config) {
 	wanted := map[string]config.Check{}
@@ -114,7 +120,7 @@ func (s *serviceChecks) restore(results map[string]health.State) {
 // logChanges logs the checks whose state has changed.
 func (s *serviceChecks) logChanges() {
 	for name, c := range s.running {
-		state, _ := c.state.Get()
+		state := c.damped()
 		if state.Same(c.logged) {
 			continue
 		}
@@ -128,12 +134,16 @@ func (s *serviceChecks) logChanges() {
 	}
 }
 
-// fitness returns why one of the required checks fails, and why one has no result yet. Each may be nil.
-func (s *serviceChecks) fitness(required []string) (unfit, unknown error) {
-	for _, name := range required {
+// fitness returns why one of an address's checks fails, and why one has no result yet. Each may be nil.
+func (s *serviceChecks) fitness(v *config.VIP) (unfit, unknown error) {
+	for _, name := range v.Require {
 		var state health.State
 		if c := s.running[name]; c != nil { // else the address is about to end
 			state, _ = c.state.Get()
+		}
+		// A service that restarts often flaps on all hosts at once. With "release", damping would take its address down.
+		if v.WhenNoneFit != config.NoneFitRelease {
+			state = state.Damped()
 		}
 		switch {
 		case state.Fit:
@@ -151,7 +161,7 @@ func (s *serviceChecks) status() []status.Check {
 	all := []status.Check{}
 	for _, name := range slices.Sorted(maps.Keys(s.running)) {
 		c := s.running[name]
-		state, _ := c.state.Get()
+		state := c.damped()
 		all = append(all, status.Check{Name: name, Fit: state.Fit, Known: state.Known, Flapping: state.Flapping, Reason: state.Reason, Since: c.since})
 	}
 	return all

@@ -93,6 +93,26 @@ func TestServiceChecks(t *testing.T) {
 	})
 }
 
+func TestFlappingTakesNoAddressDown(t *testing.T) {
+	f := &fakeServices{unfit: map[string]string{}, asked: map[string]int{}}
+	cfg := fixture.Config(t, twoChecks, `10.0.0.1 require = ["web"]`, `10.0.0.2 require = ["web"]; when_none_fit = "release"`)
+	runFakeHost(t, cfg, withServices(f), func(h *fakeHost) {
+		time.Sleep(500 * time.Millisecond)
+		for restart := range 6 {
+			f.set("web", "no disk")
+			time.Sleep(3 * time.Second)
+			unfit, _, _ := h.want("10.0.0.2")
+			assert.EqualError(t, unfit, "check web: no disk", "during restart %d", restart)
+			f.set("web", "")
+			time.Sleep(3 * time.Second)
+			unfit, _, _ = h.want("10.0.0.2")
+			assert.NoError(t, unfit, "after restart %d", restart)
+		}
+		unfit, _, _ := h.want("10.0.0.1")
+		assert.ErrorContains(t, unfit, "it has changed more than 6 times", "the other address is damped")
+	})
+}
+
 // Until its checks have run, a host takes nothing.
 func TestServiceChecksThatHaveNotRun(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{}, asked: map[string]int{}}

@@ -26,7 +26,7 @@ type State struct {
 	// state of the service.
 	Known bool
 
-	// Flapping is set if the result has changed too often. Fit is false until it settles.
+	// Flapping is set if the result has changed too often. Fit still follows each change; see [State.Damped].
 	Flapping bool
 
 	// Reason says in one line why the service is not fit. It is empty if the service is fit.
@@ -39,6 +39,14 @@ func (s State) Same(o State) bool {
 	return s == o
 }
 
+// Damped returns the state with flap detection applied: a flapping check is unfit until it settles.
+func (s State) Damped() State {
+	if s.Flapping {
+		s.Fit, s.Reason = false, fmt.Sprintf("it has changed more than %d times within %s", flapThreshold, flapWindow)
+	}
+	return s
+}
+
 // reasonInterval is the minimum time between reports that change only the reason. Each
 // report causes a write to Consul, and a program's output may differ in every run.
 const reasonInterval = 10 * time.Second
@@ -48,6 +56,8 @@ var errTimeout = errors.New("timed out")
 
 // Check runs a check once per interval until ctx ends. It goes on from last if that is known, and otherwise begins unfit. It
 // calls report at the start, and then after every change. report must not block.
+//
+// Runs never overlap. After one that took longer than the interval, the next begins at once.
 func Check(ctx context.Context, c config.Check, s Services, last State, report func(State)) {
 	follow(ctx, c, newChecker(c, &consulService{agent: s, name: c.Service, fit: last.Fit}), last, report)
 }
@@ -113,7 +123,9 @@ func runOnce(ctx context.Context, c config.Check, run checker) error {
 	err := run(ctx)
 	var op *net.OpError
 	switch {
-	case err != nil && ctx.Err() != nil && !errors.Is(err, errNoResult):
+	case errors.Is(err, errNoResult): // a timeout or a refused connection is then the Consul agent's, not the service's
+		return err
+	case err != nil && ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.As(err, &op):
 		return op.Err // without the ports, which differ each time
@@ -124,12 +136,10 @@ func runOnce(ctx context.Context, c config.Check, run checker) error {
 // stateOf returns the state after a run. An unfit check keeps its previous reason until enough
 // runs have succeeded.
 func stateOf(t *tally, err error, reason string) State {
-	s := State{Fit: t.fit && !t.flapping, Known: t.known(), Flapping: t.flapping, Reason: reason}
+	s := State{Fit: t.fit, Known: t.known(), Flapping: t.flapping, Reason: reason}
 	switch {
 	case s.Fit:
 		s.Reason = ""
-	case t.flapping:
-		s.Reason = fmt.Sprintf("it has changed more than %d times within %s", flapThreshold, flapWindow)
 	case err != nil:
 		s.Reason = reasonOf(err)
 	}

@@ -3,8 +3,10 @@ package health
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,7 +36,7 @@ func (f *fakeServices) ServiceInstances(ctx context.Context, _ string) ([]consul
 		<-ctx.Done()
 		return []consul.ServiceInstance{{Reason: "timed out after 500ms"}}, nil
 	case away:
-		return nil, errors.New("connection refused")
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 	case unfit != nil:
 		return []consul.ServiceInstance{{Reason: unfit.Error()}}, nil
 	}
@@ -139,6 +141,24 @@ func TestCheckHangs(t *testing.T) {
 	})
 }
 
+func TestTimeoutLongerThanInterval(t *testing.T) {
+	c := config.Check{Interval: 200 * time.Millisecond, Timeout: 500 * time.Millisecond, Rise: 1, Fall: 3}
+	checking(t, c, func(t *testing.T, f *fakeServices, states func() []State) {
+		time.Sleep(900 * time.Millisecond)
+		states()
+		f.set(nil, true)
+		began := f.ran()
+		time.Sleep(1550 * time.Millisecond)
+		require.Empty(t, states())
+		require.Equal(t, began+3, f.ran(), "one run after the other")
+		time.Sleep(100 * time.Millisecond)
+		require.Equal(t, []State{{Known: true, Reason: "timed out after 500ms"}}, states())
+		f.set(nil, false)
+		time.Sleep(time.Second)
+		require.Equal(t, began+7, f.ran(), "the runs that it has missed are not made up for")
+	})
+}
+
 // While the agent does not answer, everything stays as it was.
 func TestCheckWithoutAnAgent(t *testing.T) {
 	checking(t, usual, func(t *testing.T, f *fakeServices, states func() []State) {
@@ -206,13 +226,11 @@ func TestCheckFlaps(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		all := states()
-		require.False(t, all[len(all)-1].Fit)
-		require.Contains(t, all[len(all)-1].Reason, "changed more than 6 times within 1m0s")
+		require.Equal(t, []State{{Known: true, Flapping: true, Reason: "no disk"}, {Fit: true, Known: true, Flapping: true}}, all[len(all)-2:])
+		require.Equal(t, State{Known: true, Flapping: true, Reason: "it has changed more than 6 times within 1m0s"}, all[len(all)-1].Damped())
 		f.set(nil, false)
 		time.Sleep(58 * time.Second)
-		for _, s := range states() {
-			require.False(t, s.Fit)
-		}
+		require.Empty(t, states())
 		time.Sleep(3 * time.Second)
 		all = states()
 		require.Equal(t, State{Fit: true, Known: true}, all[len(all)-1])

@@ -3,8 +3,8 @@ package health
 import "time"
 
 const (
-	// A check that changes more than flapThreshold times within flapWindow is flapping. It is
-	// unfit until it has not changed for flapWindow.
+	// A check that changes more than flapThreshold times within flapWindow is flapping,
+	// until it has not changed for flapWindow.
 	flapThreshold = 6
 	flapWindow    = time.Minute
 )
