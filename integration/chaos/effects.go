@@ -93,7 +93,7 @@ const (
 func (o options) settingsOf(i int) availability.Settings {
 	s := availability.Settings{
 		SessionTTL: sessionTTL, CheckTTL: checkTTL, DeadMan: deadMan(i), HostCheck: missFactor * hostCheck,
-		Check: checkFall*checkInterval + checkTimeout, Hook: hookTimeout,
+		Check: availability.CheckTime(checkFall, checkInterval, checkTimeout), Hook: hookTimeout,
 		Members: hosts, MaxARPRate: o.maxARPRate, Consul: consulLate,
 	}
 	if o.has(refusals) {

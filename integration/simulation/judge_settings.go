@@ -64,7 +64,7 @@ func (c *cluster) members() int {
 func (c *cluster) checkTime(v config.VIP) (d time.Duration) {
 	for _, check := range c.base.Checks {
 		if slices.Contains(v.Require, check.Name) {
-			d = max(d, time.Duration(check.Fall)*check.Interval+check.Timeout)
+			d = max(d, availability.CheckTime(check.Fall, check.Interval, check.Timeout))
 		}
 	}
 	if v.Service != "" {

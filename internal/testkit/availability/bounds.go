@@ -132,7 +132,7 @@ var table = [...]struct {
 	Handover: {"a stop, drain, move or reload", "the `pre_release` hooks + 1.15 s", Settings.handover},
 	TakeBack: {"a handover to a host that has just died", "a handover + a takeover",
 		func(s Settings) time.Duration { return s.handover() + s.takeover() }},
-	FailedCheck: {"a failed check", "`fall` x `interval` + `timeout` + a handover",
+	FailedCheck: {"a failed check", "`fall` x max(`interval`, `timeout`) + `timeout` + a handover",
 		func(s Settings) time.Duration { return s.Check + s.handover() }},
 	LockLost: {"a removed lock or session, or one foreign claim", "a takeover", // the owner must see it first
 		func(s Settings) time.Duration { return 2*s.Consul + s.takeover() }},
@@ -247,4 +247,9 @@ func (s Settings) hostCheckOr(other time.Duration) time.Duration {
 // may be as old as a blocking query lasts.
 func (s Settings) WithoutConsul() time.Duration {
 	return s.SessionTTL - max(min(s.SessionTTL/6, retry)+2*time.Second, query) - 2*(s.Consul+s.Slow.Late)
+}
+
+// CheckTime returns [Settings].Check. A run that hangs for longer than the interval delays the next one.
+func CheckTime(fall int, interval, timeout time.Duration) time.Duration {
+	return time.Duration(fall)*max(interval, timeout) + timeout
 }
