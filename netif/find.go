@@ -25,8 +25,10 @@ const containerHint = "; a container needs the network of its host"
 
 // Interfaces is a snapshot of the interfaces and subnets of a [Host].
 type Interfaces struct {
-	links   []link
-	subnets []subnet // those of one link and family are adjacent
+	links     []link
+	addresses []address
+	subnets   []subnet                        // those of one link and family are adjacent
+	routes    map[int]func() ([]route, error) // by family; each lists them at its first call
 }
 
 // subnet is a connected subnet and its link.
@@ -47,6 +49,7 @@ func (h *Host) Interfaces() (*Interfaces, error) {
 		return nil, err
 	}
 	i := newInterfaces(links, addresses)
+	i.routes = map[int]func() ([]route, error){unix.AF_INET: h.routesOnce(unix.AF_INET), unix.AF_INET6: h.routesOnce(unix.AF_INET6)}
 	return i, h.addRoutedSubnets(i, addresses)
 }
 
@@ -90,7 +93,7 @@ func newInterfaces(links []link, addresses []address) *Interfaces {
 			of[a.index] = append(of[a.index], a.subnet)
 		}
 	}
-	i := &Interfaces{links: links}
+	i := &Interfaces{links: links, addresses: addresses}
 	for n, l := range links {
 		if l.port || l.flags&unix.IFF_LOOPBACK != 0 {
 			continue

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+
+	"golang.org/x/sys/unix"
 )
 
 // Place is the interface of an address. The zero value means that it has none.
@@ -42,6 +44,33 @@ func (i *Interfaces) Locate(addr netip.Addr, name string, last Place) (Place, er
 		return Place{}, fmt.Errorf("%w: %s is gone, and no other has the subnet %s", ErrNoInterface, last.Interface.Name, last.Subnet)
 	}
 	return Place{}, fmt.Errorf("%w: none has a subnet that contains the address", ErrNoInterface)
+}
+
+// Choose decides among the interfaces for which [Interfaces.Find] or [Interfaces.Locate] has returned ErrAmbiguous. It takes the one
+// that has addr already, or else the one that the kernel prefers for the subnet. Without a route, the error wraps ErrAmbiguous.
+// The [Host] must still be open.
+func (i *Interfaces) Choose(addr netip.Addr) (Place, error) {
+	found := i.longestSubnets(addr)
+	if len(found) < 2 || perLink(addr) { // every link has fe80::/64, so the route says nothing of the right segment
+		return i.Locate(addr, "", Place{})
+	}
+	for _, s := range found {
+		if slices.ContainsFunc(i.addresses, func(a address) bool { return a.index == s.link.index && a.prefix.Addr() == addr }) {
+			return Place{s.link.netInterface(), s.Prefix}, nil
+		}
+	}
+	routes, err := i.routes[family(addr)]()
+	if err != nil {
+		return Place{}, err
+	}
+	for _, r := range routes { // the kernel lists the routes to one subnet in the order in which it tries them
+		for _, s := range found {
+			if r.table == unix.RT_TABLE_MAIN && netip.PrefixFrom(r.to, r.bits) == s.Prefix && slices.Contains(r.hops, hop{index: s.link.index}) {
+				return Place{s.link.netInterface(), s.Prefix}, nil
+			}
+		}
+	}
+	return Place{}, ambiguous("the address", found)
 }
 
 // locateByName returns the interface with a name. was is the link that had the name before, or nil.

@@ -4,9 +4,11 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
 )
 
 func TestLocate(t *testing.T) {
@@ -55,4 +57,52 @@ func TestLocate(t *testing.T) {
 			assert.Equal(t, test.want, got.Interface.Name)
 		})
 	}
+}
+
+func TestChoose(t *testing.T) {
+	for name, test := range map[string]struct {
+		adds               func(testing.TB, string, string)
+		first, second, vip string
+	}{
+		"IPv4": {operatorAdds, "10.77.0.1/24", "10.77.0.2/24", "10.77.0.100/32"},
+		"IPv6": {operatorAdds6, "fd77::1/64", "fd77::2/64", "fd77::100/128"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			newNetns(t)
+			eth0, eth1 := newVeth(t, "eth0", "peer0"), newVeth(t, "eth1", "peer1")
+			h, vip := newHost(t), prefix(test.vip)
+			chosen := func() int {
+				has, err := h.Interfaces()
+				require.NoError(t, err)
+				place, err := has.Choose(vip.Addr())
+				require.NoError(t, err)
+				assert.Equal(t, prefix(test.first).Masked(), place.Subnet)
+				return place.Interface.Index
+			}
+			routed := func() int {
+				routes, err := netlink.RouteGet(vip.Addr().AsSlice())
+				require.NoError(t, err)
+				return routes[0].LinkIndex
+			}
+			test.adds(t, "eth1", test.first)
+			test.adds(t, "eth0", test.second)
+			assert.Equal(t, []int{eth1, eth1}, []int{routed(), chosen()}, "the older route")
+
+			_, subnet, _ := net.ParseCIDR(test.first)
+			require.NoError(t, netlink.RouteDel(&netlink.Route{LinkIndex: eth1, Dst: subnet, Scope: netlink.SCOPE_LINK}))
+			require.NoError(t, netlink.RouteAdd(&netlink.Route{LinkIndex: eth1, Dst: subnet, Scope: netlink.SCOPE_LINK, Priority: 500}))
+			assert.Equal(t, []int{eth0, eth0}, []int{routed(), chosen()}, "the lower metric")
+
+			_, err := h.Bind(eth1, vip, time.Minute)
+			require.NoError(t, err)
+			assert.Equal(t, eth1, chosen(), "it has the address")
+		})
+	}
+}
+
+func TestChooseRefusesLinkLocalAddresses(t *testing.T) {
+	subnet := prefix("fe80::/64")
+	has := newInterfaces([]link{{index: 2}, {index: 3}}, []address{{index: 2, subnet: subnet}, {index: 3, subnet: subnet}})
+	_, err := has.Choose(netip.MustParseAddr("fe80::1"))
+	assert.ErrorIs(t, err, ErrAmbiguous)
 }

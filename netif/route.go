@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -46,13 +47,24 @@ func (h *Host) routedSubnets(a address) (subnets []netip.Prefix, err error) {
 	return subnets, err
 }
 
+const anyInterface = 0
+
+// routesOnce returns a function that lists the routes of a family, but for the default routes, and remembers them.
+func (h *Host) routesOnce(family int) func() ([]route, error) {
+	return sync.OnceValues(func() ([]route, error) {
+		return h.routes(anyInterface, family, func(bits int) bool { return bits > 0 })
+	})
+}
+
 // routes lists the routes of a family through an interface whose prefix length wanted accepts. Linux
 // before 4.20 lists those of other interfaces too.
 func (h *Host) routes(ifindex, family int, wanted func(bits int) bool) ([]route, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family), Type: unix.RTN_UNICAST}})
 	// Without strict checking the kernel ignores both conditions and lists all routes.
-	req.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(ifindex))))
+	if ifindex != anyInterface {
+		req.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(ifindex))))
+	}
 	msgs, err := h.dump(req, unix.RTM_NEWROUTE)
 	if errors.Is(err, unix.ENODEV) {
 		return nil, fmt.Errorf("%w: index %d", ErrNoInterface, ifindex)

@@ -137,6 +137,11 @@ func (i interfaces) Locate(addr netip.Addr, name string, _ netif.Place) (netif.P
 	return netif.Place{Interface: ifi}, err
 }
 
+// Choose implements agent.Interfaces.
+func (i interfaces) Choose(addr netip.Addr) (netif.Place, error) {
+	return i.Locate(addr, ifname, netif.Place{})
+}
+
 // Own implements agent.Host.
 func (m *machine) Own(address net.HardwareAddr) (own bool, err error) {
 	err = m.call(func() error {

@@ -17,10 +17,29 @@ import (
 // TestInterfaces changes the interfaces of running hosts. It leaves the lab unfit for others.
 func TestInterfaces(t *testing.T) {
 	l := scene.OwnLab(t, lab.Clients.Cluster())
+	t.Run("second", func(t *testing.T) { secondInterface(scene.NewIn(t, l)) })
 	t.Run("deleted", func(t *testing.T) { interfaceDeleted(scene.NewIn(t, l)) })
 	t.Run("renamed", func(t *testing.T) { interfaceRenamed(scene.NewIn(t, l)) })
 	t.Run("secondaries", func(t *testing.T) { secondariesRemoved(scene.NewIn(t, l)) })
 	t.Run("bridged", func(t *testing.T) { interfaceBridged(scene.NewIn(t, l)) })
+}
+
+// Each host gets a macvlan in the address's subnet, as for containers. Then the agents are restarted.
+func secondInterface(s *scene.Scene) {
+	procs := s.StartOn(scene.Config{}, s.Servers[:2]...)
+	for i, p := range procs {
+		s.NoError(p.Host.SetSysctl("net/ipv4/conf/all/arp_filter", "1")) // else the observer sees two MACs
+		s.IP(p.Host, "link add shim link eth0 type macvlan mode bridge", fmt.Sprintf("addr add 10.77.17.%d/16 dev shim", i+1), "link set shim up")
+		s.T.Cleanup(func() {
+			s.NoError(errors.Join(p.Host.RemoveInterface("shim"), p.Host.SetSysctl("net/ipv4/conf/all/arp_filter", "0")))
+		})
+	}
+	for _, p := range procs {
+		s.Stop(p)
+		s.Await(scene.Mentions(s.StartStandby(p.Host, scene.Config{}), "chose one of several interfaces"))
+		s.Await(servedOn(s, "eth0", s.VIP))
+	}
+	s.Await(s.OwnedBy(procs[0].Host))
 }
 
 // An address by name and one by subnet are on a macvlan, which all hosts lose. The one on eth0 stays.

@@ -162,6 +162,8 @@ func (h *fakeHost) Find(addr netip.Addr, name string) (*net.Interface, error) {
 	return &net.Interface{Index: index, Name: fmt.Sprint("eth", index-7), HardwareAddr: net.HardwareAddr{2, 0, 0, 0, 0, byte(index)}}, nil
 }
 
+func (h *fakeHost) Choose(netip.Addr) (netif.Place, error) { return netif.Place{}, netif.ErrAmbiguous }
+
 func (h *fakeHost) Locate(addr netip.Addr, name string, _ netif.Place) (netif.Place, error) {
 	ifi, err := h.Find(addr, name)
 	return netif.Place{Interface: ifi}, err

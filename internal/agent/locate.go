@@ -35,11 +35,12 @@ type locator struct {
 	*agent
 	has     Interfaces
 	missing map[string]*link.Link // by reason
+	chosen  map[string]bool       // the interfaces that choose has logged
 }
 
 func (a *agent) newLocator() (locator, error) {
 	has, err := a.machine.Host.Interfaces()
-	return locator{a, has, map[string]*link.Link{}}, err
+	return locator{a, has, map[string]*link.Link{}, map[string]bool{}}, err
 }
 
 // locate finds the current site of an address, given its previous site if it had one, and opens the link if necessary. If
@@ -50,6 +51,9 @@ func (l locator) locate(v config.VIP, was site) (site, error) {
 		return site{link: l.noLink}, nil
 	}
 	place, err := l.has.Locate(v.Addr(), v.Interface, was.last)
+	if errors.Is(err, netif.ErrAmbiguous) {
+		place, err = l.choose(v.Addr(), err)
+	}
 	if err != nil {
 		return l.without(v, was, err), nil
 	}
@@ -64,6 +68,17 @@ func (l locator) locate(v config.VIP, was site) (site, error) {
 		l.onLinksChanged(on)
 	}
 	return site{on, place}, nil
+}
+
+// choose picks one of several interfaces in an address's subnet. A running agent keeps its interface when a second one
+// appears, so a refusal would only show at the next restart, and on one host after the other.
+func (l locator) choose(addr netip.Addr, ambiguous error) (netif.Place, error) {
+	place, err := l.has.Choose(addr)
+	if err == nil && !l.chosen[place.Interface.Name] {
+		l.chosen[place.Interface.Name] = true
+		l.log.Warn("chose one of several interfaces", "interface", place.Interface.Name, "reason", ambiguous, "fix", "set interface")
+	}
+	return place, err
 }
 
 // without returns the site of an address that has no link, for a reason.

@@ -37,6 +37,11 @@ func (n *network) identity(addr netip.Addr, pool *config.Pool) netif.Identity {
 		return netif.Identity{}
 	}
 	ifi, err := n.has.Find(addr, pool.Template.Interface)
+	if errors.Is(err, netif.ErrAmbiguous) {
+		var chosen netif.Place
+		chosen, err = n.has.Choose(addr)
+		ifi = chosen.Interface
+	}
 	if err != nil {
 		return netif.Identity{}
 	}
