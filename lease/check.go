@@ -93,8 +93,9 @@ func (c *ttlCheck) resume(ctx context.Context) error {
 	return client.PassCheck(ctx, c.id, firstCheckTimeout)
 }
 
+// deregister removes the service, unless another host's session may depend on it. Consul then removes it after its check has expired.
 func (c *ttlCheck) deregister(ctx context.Context) error {
-	if !c.registered {
+	if !c.registered || c.process.borrowsName() {
 		return nil
 	}
 	return c.process.consul.Deregister(ctx, c.id)

@@ -101,14 +101,16 @@ func (k *Keeper) tryAdopt(ctx context.Context, legacy *Legacy) (*session, error)
 	if err != nil {
 		return nil, err
 	}
-	m, served := v.Members[k.Node()], false
+	m, served, bound := v.Members[k.Node()], false, false
 	locks := map[string]bool{}
 	for name, l := range v.Locks {
 		if m.Session != "" && l.Session == m.Session {
-			locks[name], served = true, served || k.served(name, l.Record)
+			here := k.served(name, l.Record)
+			locks[name], served, bound = true, served || here, bound || here && !l.Record.Unbound
 		}
 	}
-	if len(locks) == 0 {
+	// With a borrowed name, only an address in this host's kernel shows that the session is this host's.
+	if len(locks) == 0 || k.borrowsName() && !bound {
 		return nil, errNoLocksLeft
 	}
 	previous, err := k.previousSession(ctx, m)

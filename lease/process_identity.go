@@ -132,9 +132,17 @@ func (k *Keeper) evict(ctx context.Context, id string, m state.Member) error {
 	if err != nil || previous.Name != sessionName {
 		return err
 	}
+	if k.borrowsName() && id != k.lastSession {
+		return fmt.Errorf("%w: %q is the name of the Consul agent at %s, which is on another host; use this host's Consul agent, or set node_name",
+			errOtherMachine, k.Node(), k.agent.Remote)
+	}
 	k.log.Info("destroying the session of a previous process", "session", id)
 	return k.consul.DestroySession(ctx, id)
 }
+
+// borrowsName reports whether this agent has its name from a Consul agent on another host. A session or a service with that name
+// may then belong to that host's own agent.
+func (k *Keeper) borrowsName() bool { return k.cfg.Node == "" && k.agent.Remote != "" }
 
 // ownSession reads a session that has this agent's name. It returns an error if an agent on another machine has it.
 func (k *Keeper) ownSession(ctx context.Context, id string, m state.Member) (consul.Session, error) {

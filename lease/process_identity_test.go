@@ -81,6 +81,30 @@ func TestWhoseSessionItIs(t *testing.T) {
 	}
 }
 
+func TestSessionsAtAConsulAgentOnAnotherHost(t *testing.T) {
+	for name, test := range map[string]struct {
+		nodeName, lastSession string
+		want                  error
+	}{
+		"it may be that host's":      {"", "", errOtherMachine},
+		"this process has made it":   {"", "first", nil},
+		"node_name says whose it is": {"h1", "", nil},
+	} {
+		watched(t, func(t *testing.T) {
+			f := simconsul.New(t)
+			client, closeClient := f.Client(consul.Transport)
+			defer closeClient()
+			f.Begin("first", sessionName)
+			f.Put("p/.members/h1", `{"node":"h1"}`, "first")
+			k := New(Config{Client: consul.New(client, nil), Node: test.nodeName, Prefix: "p", SessionTTL: ttl, Logger: hclog.NewNullLogger()})
+			require.NoError(t, k.identify(t.Context()))
+			k.agent.Remote, k.lastSession = "10.0.0.1:8500", test.lastSession
+			require.ErrorIs(t, k.evictPrevious(t.Context()), test.want, name)
+			assert.Equal(t, test.want != nil, slices.Contains(f.Sessions(), "first"), "the session lives: %s", name)
+		})
+	}
+}
+
 // Another machine's session has this node's name. Only waiting shows whether that machine is alive, or is an earlier
 // installation of this host.
 func TestAnotherMachinesSessionIsAwaited(t *testing.T) {
