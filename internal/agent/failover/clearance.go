@@ -166,7 +166,7 @@ func (c *Clearance) probe() (owner station, served bool) {
 			done = time.Since(queues.began) > flushTimeout || queues.done(c.Context)
 		}
 		read := time.Now()
-		if !e.link.Wire.CatchUp(c.Context, e.addr) || !continues { // after a pause, others may have bid
+		if !c.catchUp() || !continues { // after a pause, others may have bid
 			sent, done = 1, false
 		}
 		owner, served = c.readFrames(began, true)
@@ -179,6 +179,17 @@ func (c *Clearance) probe() (owner station, served bool) {
 		owner = known
 	}
 	return owner, served
+}
+
+// catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses the reader
+// falls behind, and the answers to further signals would keep it there.
+func (c *Clearance) catchUp() bool {
+	for !c.elector.link.Wire.CatchUp(c.Context, c.elector.addr) {
+		if time.Since(c.messenger.sentAt) >= holderInterval || c.Context.Err() != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // hasStopped reports whether a member has signalled that it has stopped, after it was last heard to serve.

@@ -55,6 +55,18 @@ func TestClearanceKeepsBiddersQuiet(t *testing.T) {
 	})
 }
 
+// The answers to further signals would keep the reader behind.
+func TestClearanceWaitsForTheReader(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.unreadUntil = time.Now().Add(2 * sec) })
+		result := r.awaitClearance(false)
+		r.pass(2*sec - ms)
+		assert.Empty(t, result, "a stand-in's answer may be unread")
+		assert.Len(t, r.signals(kindHolding), int(2*sec/holderInterval))
+		assert.True(t, (<-result).Valid())
+	})
+}
+
 func TestClearanceEnds(t *testing.T) {
 	for name, tt := range map[string]struct {
 		event  func(*rig)

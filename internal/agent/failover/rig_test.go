@@ -79,6 +79,7 @@ type world struct {
 	reserved    bool          // by a takeover with the lock
 	bindTakes   time.Duration // in the kernel
 	noWitness   bool
+	unreadUntil time.Time     // the socket's reader is behind
 	queue       time.Duration // how long a station's answer takes
 	flushedBy   announcer.Witnesses
 	proofIsLate time.Duration // as on a host that is short of CPU
@@ -427,3 +428,11 @@ func (s *segment) Prove(ctx context.Context, c announcer.ProofConfig) (announcer
 
 // fakeProofTime is how long a proof takes in the rig.
 const fakeProofTime = 80 * time.Millisecond
+
+func (s *segment) CatchUp(context.Context, netip.Addr) (read bool) {
+	s.r.with(func() { read = !time.Now().Before(s.r.unreadUntil) })
+	if !read {
+		time.Sleep(20 * ms)
+	}
+	return read
+}
