@@ -139,7 +139,13 @@ func arrive(c *cluster, f fault, mute bool) func() {
 	}
 	s := &stranger{net: c.net, mac: mac{2, 0, 0, 0, 0xff, byte(10 + f.addr)}, addr: addr, mute: mute}
 	s.arrive()
-	return s.leave
+	draw := f.rand()
+	// A stranger that stays long enough stalls once, while the members back off.
+	stall := time.AfterFunc(pick(draw, 9*sec, 18*sec, 24*sec), func() { s.stall(pick(draw, 1200*ms, 4*sec)) })
+	return func() {
+		stall.Stop()
+		s.leave()
+	}
 }
 
 func forgedClaim(c *cluster, f fault) func() {

@@ -147,10 +147,22 @@ type stranger struct {
 	mac  mac
 	addr netip.Addr
 	mute bool // it answers, and does not announce
+
+	stalledUntil time.Time // the network's mutex guards it
 }
 
-func (s *stranger) address() mac    { return s.mac }
-func (s *stranger) listening() bool { return s.net.strangers[s.addr] == s }
+func (s *stranger) address() mac { return s.mac }
+func (s *stranger) listening() bool {
+	return s.net.strangers[s.addr] == s && !time.Now().Before(s.stalledUntil)
+}
+
+// stall stops the machine for a time, as a snapshot does. It keeps the address.
+func (s *stranger) stall(d time.Duration) {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	s.stalledUntil = time.Now().Add(d)
+	s.net.log.add("stranger", "%s stalls for %s", s.mac, d)
+}
 
 // receive answers for the address.
 func (s *stranger) receive(f *frame) {
@@ -167,14 +179,16 @@ func (s *stranger) announce() {
 	if s.net.strangers[s.addr] != s {
 		return
 	}
-	s.net.segment.transmit(claim(s.mac, everybody, s.addr))
+	if s.listening() {
+		s.net.segment.transmit(claim(s.mac, everybody, s.addr))
+	}
 	time.AfterFunc(s.net.between(500*time.Millisecond, 5*time.Second), s.announce)
 }
 
 // arrive connects the stranger to the segment.
 func (s *stranger) arrive() {
 	s.net.mu.Lock()
-	s.net.strangers[s.addr] = s
+	s.net.strangers[s.addr], s.net.silences.outside[s.mac] = s, true
 	s.net.segment.stations = append(s.net.segment.stations, s)
 	s.net.log.add("stranger", "%s arrives and has %s", s.mac, s.addr)
 	s.net.client.look(s.addr)

@@ -9,12 +9,16 @@ import (
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
-// silentProbes are how many unanswered probes in a row let a member end its back-off.
-const silentProbes = 6
+// So many unanswered probes in a row let a member end its back-off.
+const (
+	silentProgram = 6   // on a host of the cluster, whose agent can say that it has let go
+	silentMachine = 100 // outside the cluster: those of 5 s
+)
 
 // silences records when a host has asked a stranger in vain. The network's mutex guards it.
 type silences struct {
 	strangers map[netip.Addr]mac // of the addresses whose records say contested
+	outside   map[mac]bool       // the machines that are no hosts of the cluster
 	misses    map[question]int
 	latest    map[[2]mac]time.Time // by host and stranger
 }
@@ -26,7 +30,7 @@ type question struct {
 }
 
 func newSilences() silences {
-	return silences{map[netip.Addr]mac{}, map[question]int{}, map[[2]mac]time.Time{}}
+	return silences{map[netip.Addr]mac{}, map[mac]bool{}, map[question]int{}, map[[2]mac]time.Time{}}
 }
 
 // follow notes the latest record of an address.
@@ -44,7 +48,7 @@ func (s *silences) sent(f *frame) {
 	if stranger, contested := s.strangers[f.target]; contested && f.operation == opRequest && f.to == stranger {
 		q := question{f.from, f.target}
 		s.misses[q]++
-		if s.misses[q] >= silentProbes {
+		if s.misses[q] >= silentMachine || s.misses[q] >= silentProgram && !s.outside[stranger] {
 			s.latest[[2]mac{f.from, stranger}] = time.Now()
 		}
 	}

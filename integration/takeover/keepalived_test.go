@@ -114,7 +114,7 @@ func bindsBeside(s *scene.Scene, h *lab.Host) {
 }
 
 // startKeepalived starts keepalived with the scene's addresses, and with so many seconds between adverts. The first host is preferred.
-func startKeepalived(s *scene.Scene, h *lab.Host, advert string) *lab.Process {
+func startKeepalived(s *scene.Scene, h *lab.Host, advert string, options ...string) *lab.Process {
 	s.T.Helper()
 	const config = `vrrp_instance WEB {
   version 3
@@ -122,6 +122,7 @@ func startKeepalived(s *scene.Scene, h *lab.Host, advert string) *lab.Process {
   virtual_router_id 61
   priority %d
   advert_int %s
+  %s
   virtual_ipaddress {
     %s
   }
@@ -130,7 +131,11 @@ func startKeepalived(s *scene.Scene, h *lab.Host, advert string) *lab.Process {
   }
 }
 `
-	file, err := h.WriteFile(s.Name+"-keepalived.conf", fmt.Appendf(nil, config, 200-50*slices.Index(s.Servers, h), advert, s.VIPs[0], s.VIPs[1]))
+	priority, others := 200-50*slices.Index(s.Servers, h), ""
+	for _, vip := range s.VIPs[1:] {
+		others += vip.String() + "\n"
+	}
+	file, err := h.WriteFile(s.Name+"-keepalived.conf", fmt.Appendf(nil, config, priority, advert, strings.Join(options, "\n"), s.VIPs[0], others))
 	s.NoError(err)
 	p := s.Launch(h, "keepalived", lab.Command{Args: []string{
 		needs.Program(s.T, "keepalived"), "-n", "-l", "-G", "-f", file, "-p", file + ".pid", "-r", file + ".vrrp.pid",
@@ -170,14 +175,18 @@ func within(s *scene.Scene, began time.Time, c scene.Condition) {
 
 // backsOffFrom is met when the members leave all addresses to a host, after at least so many tries.
 func backsOffFrom(s *scene.Scene, h *lab.Host, tries int) scene.Condition {
-	return scene.Expect("a back-off from "+h.Name, func() error {
+	return backsOffFromMAC(s, h.MAC.String(), tries)
+}
+
+func backsOffFromMAC(s *scene.Scene, mac string, tries int) scene.Condition {
+	return scene.Expect("a back-off from "+mac, func() error {
 		for _, vip := range s.VIPs {
 			pair := s.Store.Get(scene.LockKey(vip))
 			if pair == nil {
 				return fmt.Errorf("no lock of %s", vip)
 			}
 			r := state.NewLock(pair).Record
-			if r.State != state.RecordContested || r.Contested.MAC != h.MAC.String() || r.Contested.Tries < tries {
+			if r.State != state.RecordContested || r.Contested.MAC != mac || r.Contested.Tries < tries {
 				return fmt.Errorf("%s", pair.Value)
 			}
 		}

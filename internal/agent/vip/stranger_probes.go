@@ -4,22 +4,29 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 const (
 	// A stranger is asked every strangerInterval while it answers, and every strangerRetry while it does not.
 	strangerInterval = 200 * time.Millisecond
 	strangerRetry    = 50 * time.Millisecond
-	// strangerMisses make a silence. With the proof that follows, that is longer than a VRRP backup needs to replace a master
-	// that has stopped: 0.6 s at priority 100, and 0.8 s at 50 (RFC 9568, Skew_Time). The backup would bind beside this host.
+	// strangerStall is how long a stranger may be silent and still come back with the address, as after a snapshot. It is also
+	// longer than the 3.6 s that a VRRP backup needs to replace a dead master. The backup would bind beside this host.
+	strangerStall = 5 * time.Second
+	// strangerMisses are enough if a member says that its program has let go. With the proof that follows, that is longer than a VRRP
+	// backup needs to replace a master that has stopped: 0.6 s at priority 100, and 0.8 s at 50 (RFC 9568, Skew_Time).
 	strangerMisses = 6
 	// furtherMisses for the next address show that the stranger has given up all its addresses.
 	furtherMisses = 2
@@ -47,7 +54,8 @@ type stranger struct {
 
 	// Owned by the address whose turn it is.
 	nextProbe time.Time
-	silent    bool // in the last turn
+	silent    bool     // in the last turn
+	hosts     []string // the members that reported another program at its latest answer; a virtual MAC moves from host to host
 }
 
 // awaitStranger is [lease.Lock].AwaitStranger.
@@ -111,16 +119,16 @@ func (s *stranger) takeTurn(ctx context.Context, on *segment) bool {
 	}
 	claims := on.link.Wire.Listen(on.config().Addr())
 	defer claims.Close()
-	misses := strangerMisses
-	if s.silent {
-		misses = furtherMisses
-	}
-	for range misses {
+	for missed := 0; ; missed++ {
+		keys, _ := on.locks.State()
+		if missed >= s.missesNeeded(keys, on.config()) {
+			break
+		}
 		s.nextProbe = time.Now().Add(strangerInterval)
 		on.askAt(ctx, s.mac)
 		if s.awaitAnswer(ctx, claims) {
 			s.answers.Add(1)
-			s.silent = false
+			s.silent, s.hosts = false, peer.OtherPrograms(keys, on.config().Addr().String())
 			return true
 		}
 		if ctx.Err() != nil {
@@ -132,6 +140,27 @@ func (s *stranger) takeTurn(ctx context.Context, on *segment) bool {
 	}
 	s.silent, s.nextProbe = !s.silent, time.Now()
 	return false
+}
+
+// missesNeeded returns how many unanswered probes show that the stranger has given an address up. keys may be nil.
+func (s *stranger) missesNeeded(keys *leasestate.State, c *config.VIP) int {
+	switch {
+	case s.silent:
+		return furtherMisses
+	case slices.ContainsFunc(s.hosts, func(node string) bool { return programHasLetGo(keys, c.Addr().String(), node) }):
+		return strangerMisses
+	}
+	return int(max(strangerStall, c.HostCheck.Interval*time.Duration(c.HostCheck.Misses)) / strangerRetry)
+}
+
+// programHasLetGo reports whether a living member knows an address, and no longer reports another program for it. While a host
+// stalls, its member key either stays as it was, or loses its session.
+func programHasLetGo(keys *leasestate.State, vip, node string) bool {
+	if keys == nil || keys.Members[node].Session == "" {
+		return false
+	}
+	_, contends := keys.Members[node].VIPs[vip]
+	return (contends || keys.WhyIneligible(vip, node) != "") && !peer.HasOtherProgram(keys, vip, node)
 }
 
 // awaitAnswer reports whether the stranger claims the address within strangerRetry.

@@ -16,6 +16,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // strangerWire is a segment on which a stranger has the addresses from 10.0.1.first on.
@@ -41,7 +42,7 @@ func TestAddressesShareTheProbesToAStranger(t *testing.T) {
 			var waiting sync.WaitGroup
 			for i := range n {
 				cfg := &config.VIP{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}), 32)}
-				v := &VIP{env: env, segment: segment{link: l, config: func() *config.VIP { return cfg }}}
+				v := &VIP{env: env, segment: segment{link: l, locks: &changingKeys{}, config: func() *config.VIP { return cfg }}}
 				waiting.Go(func() {
 					assert.True(t, v.awaitStranger(t.Context(), "02:00:00:00:00:66"), "it has answered")
 					silent.Add(1)
@@ -61,8 +62,62 @@ func TestAddressesShareTheProbesToAStranger(t *testing.T) {
 			began := time.Now()
 			wire.first.Store(n)
 			waiting.Wait()
-			assert.LessOrEqual(t, time.Since(began), 600*time.Millisecond, "until %d addresses are tried", n)
+			assert.LessOrEqual(t, time.Since(began), strangerStall+300*time.Millisecond, "until %d addresses are tried", n)
 			assert.Empty(t, env.strangers.all)
+		})
+	}
+}
+
+// changingKeys are the keys of a cluster with one other member, h3.
+type changingKeys struct {
+	Locks
+	keys atomic.Pointer[leasestate.State]
+}
+
+func (c *changingKeys) State() (*leasestate.State, <-chan struct{}) { return c.keys.Load(), nil }
+
+func (c *changingKeys) set(fields, session string) {
+	c.keys.Store(fixture.KeysWith(map[string][2]string{"p/.members/h3": {`{"node":"h3","session":"s3",` + fields + `}`, session}}))
+}
+
+func TestHowLongAStrangerMustBeSilent(t *testing.T) {
+	const (
+		program  = `"ineligible":{"it is already bound to eth0 by another program":["10.0.1.0"]}`
+		contends = `"vips":{"10.0.1.0":100}`
+		unfit    = `"ineligible":{"check web: no disk":["10.0.1.0"]}`
+		unaware  = `"vips":{}`
+		quick    = 300 * time.Millisecond
+	)
+	for name, tt := range map[string]struct {
+		answering       []string // what h3 says while the stranger answers
+		silent, session string   // and from then on
+		hostCheck, want time.Duration
+	}{
+		"a machine without an agent":        {[]string{contends}, contends, "s3", 0, 5 * time.Second},
+		"the same with a slow host check":   {[]string{contends}, contends, "s3", 8 * time.Second, 8 * time.Second},
+		"a member's program lets go":        {[]string{program}, contends, "s3", 8 * time.Second, quick},
+		"the same on an unfit member":       {[]string{program}, unfit, "s3", 0, quick},
+		"the member stalls":                 {[]string{program}, program, "s3", 0, 5 * time.Second},
+		"the member loses its session":      {[]string{program}, contends, "", 0, 5 * time.Second},
+		"the member forgets the address":    {[]string{program}, unaware, "s3", 0, 5 * time.Second},
+		"a virtual MAC has left the member": {[]string{program, contends}, contends, "s3", 0, 5 * time.Second},
+		"a virtual MAC has come to it":      {[]string{contends, program}, contends, "s3", 0, quick},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			wire, keys := &strangerWire{Wire: fixture.Wire{Claimed: make(chan announcer.Claim, 1)}}, &changingKeys{}
+			cfg := &config.VIP{Prefix: netip.MustParsePrefix("10.0.1.0/32"), HostCheck: config.HostCheck{Interval: tt.hostCheck / 4, Misses: 4}}
+			v := &VIP{env: Env{strangers: &strangers{}}, segment: segment{link: link.New(&net.Interface{}, wire), locks: keys, config: func() *config.VIP { return cfg }}}
+			var waiting sync.WaitGroup
+			waiting.Go(func() { v.awaitStranger(t.Context(), "00:00:5e:00:01:3d") })
+			for _, fields := range tt.answering {
+				keys.set(fields, "s3")
+				time.Sleep(time.Second - time.Millisecond) // until just before a probe
+			}
+			began := time.Now()
+			wire.first.Store(1)
+			keys.set(tt.silent, tt.session)
+			waiting.Wait()
+			assert.Equal(t, tt.want, time.Since(began).Round(strangerRetry), name)
 		})
 	}
 }

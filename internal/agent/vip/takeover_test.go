@@ -49,6 +49,8 @@ func TestTakeoverProbesWhatMayAnswer(t *testing.T) {
 		"nobody":                 {free, nil},
 		"one":                    {crashed, []string{"prove 02:00:00:00:00:02 for 15s"}},
 		"two: the longer TTL":    {both, []string{"prove 02:00:00:00:00:02,02:00:00:00:00:03 for 20s"}},
+		"a past stranger":        {hold{previous: free.previous, stranger: &leasestate.Contested{MAC: strangerMAC.String()}}, []string{"prove 02:00:00:00:00:09 for 0s"}},
+		"a past program here":    {hold{previous: free.previous, stranger: &leasestate.Contested{MAC: ownMAC.String()}}, nil},
 		"somebody unknown":       {unknown, []string{"prove  for 40s"}},
 		"itself, says a record":  {itself, []string{"prove  for 15s"}},
 		"stopped before, h1 too": {hold{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", At: &time.Time{}}}, nil},
