@@ -213,7 +213,7 @@ var badSources = []struct {
 	{"link-local on two links", linkLocalOn("eth0") + linkLocalOn("eth1"), "2:5", "a second agent with its own prefix"},
 	{"check through link-local", inCheck(`http = "http://[fe80::1%25eth0]/"`) + "\n" + linkLocalOn("eth0"), "2:8", "is a floating address"},
 	{"process with a path", inCheck(`process = "/usr/sbin/haproxy"`), "2:11", `Did you mean "haproxy"?`},
-	{"process with arguments", inCheck(`process = "haproxy -W"`), "2:11", `Did you mean "haproxy"?`},
+	{"process with arguments", inCheck(`process = "pidof haproxy"`), "2:11", "as ps -e shows it, or use command"},
 	{"process empty", inCheck(`process = " "`), "2:11", "The name is empty"},
 	{"checked interface empty", inCheck(`interface = ""`), "2:13", "whose carrier counts"},
 	{"interface and process", inCheck("interface = \"eth1\"\nprocess = \"haproxy\""), "3:1", "already sets interface"},

@@ -159,7 +159,7 @@ var goodSources = []struct {
 			service = "traefik"
 		}
 		vip "10.77.0.100" {
-			require       = ["web", "consul"]
+			require       = ["web", "consul", "text", "quick", "ok"]
 			when_none_fit = "release"
 		}`, func(c *config.Config) {
 		usual := func(name string) config.Check {
@@ -173,7 +173,7 @@ var goodSources = []struct {
 			Name: "web", HTTP: "https://127.0.0.1:8443/ping", Header: map[string]string{"Host": "www.example.com"},
 			TLSSkipVerify: true, ExpectStatus: 204, Interval: 2 * time.Second, Timeout: time.Second, Rise: 1, Fall: 5,
 		}, text, quick, ok, {Name: "consul", Service: "traefik", Interval: time.Second, Timeout: 500 * time.Millisecond, Rise: 1, Fall: 1}}
-		c.VIPs[0].Require, c.VIPs[0].WhenNoneFit = []string{"web", "consul"}, config.NoneFitRelease
+		c.VIPs[0].Require, c.VIPs[0].WhenNoneFit = []string{"web", "consul", "text", "quick", "ok"}, config.NoneFitRelease
 	}},
 	{"http", `
 		http {}

@@ -36,6 +36,9 @@ func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, stri
 	}
 	parsed, diags := parseValue(a, v, parse)
 	if diags == nil {
+		if v.Type() == cty.String {
+			c.literalVariable(a, v.AsString())
+		}
 		return parsed
 	}
 	if v.Type() == cty.String && v.IsKnown() && !c.readsVariable(a) {

@@ -81,7 +81,7 @@ func (c *checker) hook(raw rawHook) Hook {
 	return Hook{
 		Name:    raw.Name,
 		On:      value(c, raw.On, nil, hookEvents),
-		Command: value(c, raw.Command, nil, command),
+		Command: c.command(raw.Command),
 		Timeout: value(c, raw.Timeout, DefaultHookTimeout, hookTimeout),
 	}
 }

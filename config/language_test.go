@@ -21,7 +21,9 @@ func TestFullExampleIsFull(t *testing.T) {
 	file, diags := hclsyntax.ParseConfig(src, "full.hcl", hcl.InitialPos)
 	require.False(t, diags.HasErrors(), "%v", diags)
 
-	require.Equal(t, language(), keys("", file.Body.(*hclsyntax.Body)))
+	want := language()
+	want["pool.require"] = true // a key of a vip, without which the check would be unused
+	require.Equal(t, want, keys("", file.Body.(*hclsyntax.Body)))
 }
 
 // TestEveryKeyHasAVariable checks that each key's variable follows the rule in docs/reference/configuration.md, and that

@@ -29,7 +29,8 @@ pool "public" {
   announce { interval = "5s" }
 }`))
 	require.NoError(t, err)
-	assert.Empty(t, cfg.Warnings)
+	require.Len(t, cfg.Warnings, 1)
+	assert.Contains(t, cfg.Warnings[0].Detail, `require = ["unused"]`)
 	assert.Empty(t, cfg.VIPs)
 	assert.Equal(t, 3*time.Second, cfg.Consul.CheckTTL, "it follows the pool's dead_man")
 	assert.Equal(t, []string{"traefik", "web-*"}, cfg.ReadServices())

@@ -59,6 +59,8 @@ func TestReleasedConfigurations(t *testing.T) {
 			if release == firstRelease {
 				warnings = applyChanges(want, name, len(cfg.VIPs))
 				assert.Empty(t, cfg.HTTP, "that release never listened")
+			} else if name == "example-full" && len(cfg.Required()) == 0 {
+				warnings, want["len(Warnings)"] = "Unused check", "1"
 			}
 			got := map[string]string{}
 			flatten(got, "", reflect.ValueOf(*cfg))

@@ -71,7 +71,7 @@ func (c *checker) check(raw rawCheck) Check {
 	c.name(raw.Name, raw.NameRange)
 	check.HTTP = value(c, raw.HTTP, "", httpURL)
 	check.TCP = value(c, raw.TCP, "", hostPort)
-	check.Command = value(c, raw.Command, nil, command)
+	check.Command = c.command(raw.Command)
 	check.Service = value(c, raw.Service, "", serviceName)
 	check.Interface = value(c, raw.Interface, "", checkedInterface)
 	check.Process = value(c, raw.Process, "", processName)
@@ -89,12 +89,16 @@ func (c *checker) check(raw rawCheck) Check {
 		return check
 	}
 	check.Header = value(c, raw.Header, nil, header)
+	for _, text := range check.Header {
+		c.literalVariable(raw.Header, text)
+	}
 	check.TLSSkipVerify = value(c, raw.TLSSkipVerify, false, unchecked[bool])
 	expected := value(c, raw.Expect, "", expect)
 	if status, err := strconv.Atoi(expected); err == nil && 100 <= status && status <= 599 {
 		check.ExpectStatus = status
 	} else {
 		check.ExpectText = expected
+		c.literalStatus(raw.Expect, expected)
 	}
 	return check
 }
@@ -166,6 +170,12 @@ func (c *checker) checks(raw []rawCheck, vips []rawVIP, cfg *Config) {
 				c.report("Unknown check", vips[i].Require.Expr.Range(), fmt.Sprintf("There is no check %q.%s", name, c.spelling.suggest(name, names)))
 			}
 		}
+	}
+	for _, check := range cfg.Required() {
+		delete(at, check.Name)
+	}
+	for name, unused := range at {
+		c.warn("Unused check", unused, fmt.Sprintf("No address requires this check, so it never runs. Add require = [%q] to a vip, group or pool, or remove the check.", name))
 	}
 }
 
@@ -256,8 +266,11 @@ func processName(s string) (string, string) {
 	if len(words) == 0 {
 		return "", "The name is empty. Name the process as ps -e shows it, such as haproxy."
 	}
+	if len(words) > 1 { // the first word may be pidof, or an interpreter that runs other programs too
+		return "", fmt.Sprintf("%q is not the name of a process, which has no arguments. Name the process as ps -e shows it, or use command.", s)
+	}
 	if name := path.Base(words[0]); name != s {
-		return "", fmt.Sprintf("%q is not the name of a process, which has no directory and no arguments. Did you mean %q?", s, name)
+		return "", fmt.Sprintf("%q is not the name of a process, which has no directory. Did you mean %q?", s, name)
 	}
 	return s, ""
 }

@@ -88,6 +88,8 @@ func TestSpellingsInFiles(t *testing.T) {
 		require.NoError(t, err)
 		got, err := config.Parse("test.hcl", []byte(typed))
 		require.NoError(t, err, typed)
+		assert.Len(t, got.Warnings, len(want.Warnings), typed)
+		got.Warnings = want.Warnings // their positions differ
 		assert.Equal(t, want, got, typed)
 	}
 }

@@ -24,6 +24,10 @@ func TestWarnings(t *testing.T) {
 		{"host_check without bind", inVIP("bind = false\nhost_check {}"), "3:1", unbound},
 		{"dead_man below every default check_ttl", inVIP(`dead_man = "4s"`), "2:12", "dead_man is 4s, less than 5s (check_ttl + 2s)"},
 		{"dead_man below its check_ttl", "consul {\ncheck_ttl = \"8s\"\n}\n" + inVIP(`dead_man = "9s"`), "5:12", "dead_man is 9s, less than 10s"},
+		{"check that nothing requires", inTCP(""), "1:7", `it never runs. Add require = ["a"]`},
+		{"variable as the interface", inVIP(`interface = "$IFACE"`), "2:13", `"${env("NAME")}"`},
+		{"variable in a path", inConsul(`token_file = "$CREDENTIALS_DIRECTORY/token"`), "2:14", "does not replace"},
+		{"variable for a hook", atTop("hook \"a\" {\non = [\"lost\"]\ncommand = [\"logger\", \"$HOME\"]\n}"), "3:11", "element 2 of the list"},
 		{"lo", inVIP(`interface = "lo"`), "2:13", "set bind = false and let hooks add it to lo"},
 		{"reset of link-local", "vip \"fe80::1\" {\nreset_connections = true\ninterface = \"eth0\"\n}", "2:1", "are not reset"},
 		{"check_ttl near session_ttl", inConsul(`check_ttl = "27s"`), "2:13", "Raise session_ttl or lower check_ttl."},
@@ -71,4 +75,38 @@ func TestNomadMayChooseAFloatingAddress(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, cfg.Warnings, 1)
 	require.Contains(t, cfg.Warnings[0].Detail, "10.77.0.100 is a floating address")
+}
+
+func TestValuesThatAreTakenLiterally(t *testing.T) {
+	const http = "http = \"http://127.0.0.1/\"\n"
+	for want, checks := range map[string][]string{
+		"Not a status": {
+			http + `expect = "2xx"`, http + `expect = "20X"`, http + `expect = "200-399"`, http + `expect = "200, 301"`,
+			http + `expect = "200 OK"`, http + `expect = "status 200"`, http + `expect = "^2..$"`, http + `expect = "200 "`,
+		},
+		"Shell syntax in command": {
+			`command = ["ps", "|", "grep", "a", "||", "false"]`, `command = ["a", ">/dev/null"]`, `command = ["a", "2>&1"]`,
+			`command = ["a", "$PORT"]`, `command = ["a", "$${PORT}"]`, `command = ["a", "$(hostname)"]`, `command = ["a", "|", "sh"]`,
+		},
+		"Variable in interface": {`interface = "$iface"`, `interface = "$${meta.iface}"`},
+		"Variable in process":   {`process = "$NAME"`},
+		"Variable in tcp":       {`tcp = "$HOST:80"`},
+		"Variable in header":    {http + `header = { A = "Bearer $TOKEN", B = "$B" }`},
+		"": {
+			http + `expect = 204`, http + `expect = "OK"`, http + `expect = "1.2"`, http + `expect = "200 workers"`,
+			`http = "http://a:pa$SWORD@127.0.0.1/?$top=1"`, `command = ["grep", "-E", "<html>|up$", "/a"]`,
+			`command = ["timeout", "1", "/bin/bash", "-c", "$CHECK"]`, `command = ["ssh", "db", "ps", "|", "grep", "a"]`,
+			`command = ["find", "/a", "-exec", "b", ";"]`,
+		},
+	} {
+		for _, keys := range checks {
+			cfg, err := config.Parse("test.hcl", []byte("check \"a\" {\n"+keys+"\n}\n"+inVIP(`require = ["a"]`)))
+			require.NoError(t, err, keys)
+			got := ""
+			for _, w := range cfg.Warnings {
+				got += w.Summary
+			}
+			require.Equal(t, want, got, keys)
+		}
+	}
 }

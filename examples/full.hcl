@@ -120,12 +120,13 @@ check "traefik" {
   process   = null
 
   # With http: request headers; whether any certificate will do; and what to expect, a
-  # status such as 204 or a text in the answer. Unset: 2xx.
+  # status such as 204 or a text in the answer. Unset: any status from 200 to 299.
   header          = null
   tls_skip_verify = false
   expect          = null
 
-  # The time between two runs, 100ms to 1h, and how long one may take, less than that.
+  # The time between two runs, 100ms to 1h, and how long one may take, 1ms to 1h.
+  # Runs never overlap: a long one delays the next.
   interval = "1s"
   timeout  = "500ms"
 
@@ -280,4 +281,7 @@ pool "public" {
 
   # The services that may ask: names, or prefixes such as "web-*".
   services = ["*"]
+
+  # Unset, a pool requires no check. A check that nothing requires never runs.
+  require = ["traefik"]
 }

@@ -1,0 +1,54 @@
+package config
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+)
+
+// The agent takes each value literally. These patterns match values whose author expected more. They get only a warning,
+// because earlier releases load them.
+var (
+	// statusPattern matches what other programs accept for a status, such as 2xx, 200-299, "200,301" and "200 OK".
+	statusPattern = regexp.MustCompile(`(?i)^(?:status|[\s^(])*[1-5](?:[\dx?*]{2}|\.\.|\.?\*)(?:(?:[\s,|-]+|\.\.| or )[1-5][\dx]{2})*(?: OK)?[\s)$]*$`)
+	// shellVariable matches a variable that is a whole value, or one in capitals within a value. URLs have others: ?$top=1.
+	shellVariable = regexp.MustCompile(`^\$[A-Za-z_]\w*$|\B\$[A-Z][A-Z\d_]+\b|\$\{[A-Za-z_][\w.-]*\}`)
+	// shellSyntax matches an argument that is an operator, a redirection, a variable or a substitution.
+	shellSyntax = regexp.MustCompile(`^(?:\|\|?|&&?|;|<|[12&]?>>?(?:&\d| ?/\S+)?|\$[A-Za-z_]\w*|\$\{\w+\}|\$\(.+\))$`)
+	// readsSyntax matches the programs that start a shell, or have their own use for such arguments.
+	readsSyntax = regexp.MustCompile(`^(?:(?:a|ba|da|fi|k|s|z)?sh|su|runuser|[gm]?awk|expr|find)$`)
+)
+
+// literalStatus warns of a value of expect that is searched for in the body, but looks like a status.
+func (c *checker) literalStatus(a *hcl.Attribute, text string) {
+	if statusPattern.MatchString(text) {
+		c.warn("Not a status", a.Expr.Range(), fmt.Sprintf("The check fails unless the response body contains the text %q. "+
+			"Remove the key to accept any status from 200 to 299, or write one number, such as 204.", text))
+	}
+}
+
+// literalVariable warns of a value with a shell's variable. It does not quote the value, which may be a secret.
+func (c *checker) literalVariable(a *hcl.Attribute, text string) {
+	if strings.Contains(text, "$") && shellVariable.MatchString(text) {
+		c.warn("Variable in "+a.Name, a.Expr.Range(), `The agent does not replace $NAME. Write the value itself, or "${env("NAME")}" in a file.`)
+	}
+}
+
+// command checks the command of a check or hook, and warns of the first argument that needs a shell.
+func (c *checker) command(a *hcl.Attribute) []string {
+	args := value(c, a, nil, command)
+	for i, arg := range args {
+		if readsSyntax.MatchString(path.Base(arg)) {
+			break
+		}
+		if shellSyntax.MatchString(arg) {
+			c.warn("Shell syntax in command", a.Expr.Range(), fmt.Sprintf("The command runs without a shell, so element %d of the list is "+
+				`plain text. To use operators such as | or variables such as $NAME, write ["sh", "-c", "..."].`, i+1))
+			break
+		}
+	}
+	return args
+}
