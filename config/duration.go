@@ -10,11 +10,10 @@ func duration(lo, hi time.Duration, bounds string) func(string) (time.Duration, 
 	return func(s string) (time.Duration, string) {
 		d, err := time.ParseDuration(s)
 		if seconds, missing := time.ParseDuration(s + "s"); missing == nil && (err != nil || s == "0") {
-			unit := "s"
-			if seconds > hi {
-				unit = "ms"
+			if unit := likelyUnit(seconds, lo, hi); unit != "" {
+				return 0, fmt.Sprintf("%q has no unit. Did you mean %q?", s, s+unit)
 			}
-			return 0, fmt.Sprintf("%q has no unit. Did you mean %q?", s, s+unit)
+			return 0, fmt.Sprintf("%q has no unit. Add s for seconds or ms for milliseconds; %s", s, bounds)
 		}
 		switch {
 		case err != nil:
@@ -26,6 +25,18 @@ func duration(lo, hi time.Duration, bounds string) func(string) (time.Duration, 
 		}
 		return d, ""
 	}
+}
+
+// likelyUnit returns the unit of a bare number, which is given as seconds, or "" if in doubt. A wrong guess does harm: a
+// timeout of 5ms fails every run, and one of 500s hides a hang.
+func likelyUnit(seconds, lo, hi time.Duration) string {
+	switch millis := seconds / 1000; {
+	case lo <= seconds && seconds <= min(hi, time.Minute):
+		return "s"
+	case hi <= time.Second && DefaultHostCheckInterval <= millis && millis <= hi: // a key for fractions of a second
+		return "ms"
+	}
+	return ""
 }
 
 var (
@@ -43,9 +54,8 @@ var (
 // checkTTL also accepts "0s", which turns the check off.
 func checkTTL(s string) (time.Duration, string) {
 	const bounds = `check_ttl must be between 2s and 1m, or "0s" to disable the check.`
-	d, complaint := duration(0, time.Minute, bounds)(s)
-	if d == 0 {
-		return d, complaint
+	if d, err := time.ParseDuration(s); err == nil && d == 0 {
+		return duration(0, 0, bounds)(s)
 	}
 	return duration(2*time.Second, time.Minute, bounds)(s)
 }

@@ -64,6 +64,9 @@ vip "10.77.0.100" {
 	//    3:   interfcae = "eth0"
 	//
 	// An argument named "interfcae" is not expected here. Did you mean "interface"?
+	// The keys here are: bind, interface, priority, on_conflict, on_loss, on_outage,
+	// takeover, preempt, preempt_delay, dead_man, require, when_none_fit,
+	// reset_connections. The blocks are: announce, host_check.
 	//
 	// consul-vip.hcl:4:15: Error: Invalid dead_man
 	//

@@ -101,6 +101,7 @@ type sources struct {
 	size    int               // of all files; more than maxSize ends the reading
 	onFile  func(File)        // may be nil
 	files   map[string]*hcl.File
+	bodies  []hcl.Body // of all files
 	diags   hcl.Diagnostics
 }
 
@@ -185,7 +186,7 @@ func (s *sources) config() (*Config, error) {
 		return nil, s.problems(s.diags)
 	}
 	bodies, files, diags := s.reader.Parse()
-	s.files, s.diags = files, append(s.diags, diags...)
+	s.bodies, s.files, s.diags = bodies, files, append(s.diags, diags...)
 	if s.exceeded() {
 		return nil, s.problems(s.diags)
 	}
@@ -227,7 +228,7 @@ func (s *sources) problems(diags hcl.Diagnostics) error {
 	diags = s.sorted(only(hcl.DiagError, diags))
 	for i, diag := range diags[:min(len(diags), maxRendered)] {
 		if diag.Subject != nil && s.files[diag.Subject.Filename] != nil {
-			diags[i] = withHint(diag, s.files[diag.Subject.Filename].Bytes)
+			diags[i] = withHint(diag, s.files[diag.Subject.Filename].Bytes, s.bodies)
 		}
 	}
 	return &Error{Diagnostics: diags, files: s.files, unread: unread}

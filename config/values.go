@@ -32,16 +32,20 @@ func choice[T ~string](names ...T) func(string) (T, string) {
 	}
 }
 
-// suggestion is a sentence that suggests one of the names if s differs from it in one or
-// two letters.
-func suggestion[T ~string](s string, names []T) string {
+// suggestion is a sentence that suggests the nearest of the names, if s differs from it in one or two letters. In a short
+// word, two letters must be swapped ones, or "wait" would lead to "exit".
+func suggestion[T ~string](s string, names []T) (sentence string) {
+	s, least := strings.ToLower(s), 3
 	for _, name := range names {
-		if levenshtein.Distance(strings.ToLower(s), string(name), nil) < 3 {
-			return fmt.Sprintf(" Did you mean %q?", name)
+		lower := strings.ToLower(string(name))
+		if d := levenshtein.Distance(s, lower, nil); d < least && (2*d < len(s) || sortedLetters(s) == sortedLetters(lower)) {
+			least, sentence = d, fmt.Sprintf(" Did you mean %q?", name)
 		}
 	}
-	return ""
+	return sentence
 }
+
+func sortedLetters(s string) string { return string(slices.Sorted(slices.Values([]byte(s)))) }
 
 // The limits of a speller. Comparing two names takes the product of their lengths, and each of thousands of
 // unknown names would be compared with thousands of known ones.

@@ -28,7 +28,7 @@ func (r *Reader) parseJSON(src source) (*hcl.File, []hcl.Body, hcl.Diagnostics) 
 	}
 	file, diags := hcljson.Parse(src.text, src.name)
 	t := translator{reader: r, text: src.text, diags: diags, schemas: map[reflect.Type]schema{}}
-	body := t.body(file.Body, r.language)
+	body := t.body(file.Body, "", r.language)
 	if !r.exceeded {
 		t.diags = append(t.diags, r.evaluate(body)...)
 	}
@@ -71,9 +71,15 @@ func (t *translator) schema(language reflect.Type) schema {
 	return s
 }
 
-func (t *translator) body(from hcl.Body, language reflect.Type) *hclsyntax.Body {
+// InBlock is the Extra of a problem with a property in JSON: the type of the block around it, or empty at the top level.
+type InBlock string
+
+func (t *translator) body(from hcl.Body, kind InBlock, language reflect.Type) *hclsyntax.Body {
 	s := t.schema(language)
 	content, diags := from.Content(s.BodySchema)
+	for _, d := range diags {
+		d.Extra = kind
+	}
 	// A generator writes "hook": {} for no hooks.
 	t.diags = append(t.diags, slices.DeleteFunc(diags, func(d *hcl.Diagnostic) bool { return d.Summary == "Missing block label" })...)
 	t.labelsWithoutBlock(from, s)
@@ -88,7 +94,7 @@ func (t *translator) body(from hcl.Body, language reflect.Type) *hclsyntax.Body 
 			at = b.LabelRanges[0]
 		}
 		body.Blocks = append(body.Blocks, &hclsyntax.Block{
-			Type: b.Type, Labels: b.Labels, Body: t.body(b.Body, s.blocks[b.Type]),
+			Type: b.Type, Labels: b.Labels, Body: t.body(b.Body, InBlock(b.Type), s.blocks[b.Type]),
 			TypeRange: at, LabelRanges: b.LabelRanges, OpenBraceRange: b.DefRange, CloseBraceRange: b.DefRange,
 		})
 	}
