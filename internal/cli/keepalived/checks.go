@@ -19,6 +19,7 @@ import (
 type check struct {
 	config.Check
 	comment
+	finder stopFinder
 }
 
 // check returns the check for a track. Tracks of the same script, process or interface share one.
@@ -29,7 +30,7 @@ func (c *converter) check(t track) (*check, error) {
 	if len(c.checks) == maxBlocks {
 		return nil, t.entry.at.wrap(fmt.Errorf("the configuration exceeds the limit of %d checks", maxBlocks))
 	}
-	k := &check{Check: config.Check{Name: c.checkNames.unique(t.name), Interval: time.Second, Rise: 1, Fall: 1}}
+	k := &check{Check: config.Check{Name: c.checkNames.unique(t.name), Interval: time.Second, Rise: 1, Fall: 1}, finder: c.finder}
 	c.checks[t.blockID], c.out.checks = k, append(c.out.checks, k)
 	if t.kind == kindInterface {
 		return k, k.carrier(t)
@@ -134,8 +135,12 @@ func (k *check) script(d *directive) error {
 			return nil
 		}
 	}
-	s.review(&k.comment, d)
 	k.Command = s.command()
+	if k.finder.stops(s) {
+		k.warn(d, "it stops keepalived, which no longer moves anything, so the address may stay on a dead service: %s", sandbox.ExitInstead)
+		s.text, _ = sandbox.StopsKeepalived(s.text) // or the review would advise root for that command
+	}
+	s.review(&k.comment, d)
 	if (sandbox.Limits{NoProcesses: true}).Obstacles(s.text) != nil {
 		k.remark(d, anyProcess)
 	}

@@ -9,7 +9,8 @@ import (
 
 // converter maps directives to blocks.
 type converter struct {
-	out *output
+	out    *output
+	finder stopFinder
 
 	strict     bool                   // vrrp_strict
 	refresh    time.Duration          // vrrp_garp_master_refresh, or 0
@@ -27,10 +28,11 @@ type converter struct {
 // blockID identifies a named block, or a tracked interface.
 type blockID struct{ kind, name string }
 
-func newConverter(out *output) *converter {
+func newConverter(out *output, s Source) *converter {
 	return &converter{
 		out: out, defined: map[blockID]*directive{}, served: map[netip.Addr]position{}, checks: map[blockID]*check{},
 		weightings: map[blockID]weighting{}, checkNames: names{}, hookNames: names{}, groupNames: names{},
+		finder: stopFinder{s, map[string]bool{}},
 	}
 }
 
@@ -73,6 +75,9 @@ func (c *converter) topLevel(d *directive) error {
 		if c.define(d) {
 			return c.instance(d)
 		}
+	case "virtual_server":
+		c.out.top.leaveOut(d)
+		c.finder.reviewServer(&c.out.top, d)
 	default:
 		c.out.top.leaveOut(d)
 	}
@@ -137,6 +142,7 @@ func (c *converter) explain() {
 	}
 	if runsCheck {
 		o.explain("A check fails if its program cannot be run, whereas keepalived ignores such a script.")
+		o.explain("Only a check's exit code counts. Stopping keepalived moves no address.")
 	}
 	if len(o.hooks) > 0 {
 		o.explain("Hooks run one after the other, and their background processes end with them.")

@@ -19,7 +19,7 @@ type Source struct {
 	Name string // the file's name in comments and warnings
 	Dir  string // the file's absolute directory, for relative includes and ${_PWD}
 	ID   string // keepalived's config-id, for lines that begin with @
-	Root fs.FS  // the root directory, through which included files are read
+	Root fs.FS  // the root directory, through which included files and scripts are read
 }
 
 // Result is a converted configuration.
@@ -53,7 +53,7 @@ func Import(text string, s Source) (Result, error) {
 		return Result{}, err
 	}
 	e.conditions.explain(out)
-	if err := newConverter(out).convert(directives); err != nil {
+	if err := newConverter(out, s).convert(directives); err != nil {
 		return Result{}, err
 	}
 	return out.result()

@@ -169,6 +169,7 @@ func TestSameBehaviour(t *testing.T) {
 		"comment in a word":              {inInstance("interface eth0#eth1"), `= "eth0"`},
 		"any bytes in a comment":         {"# \xfc\x00\"\n" + inInstance(""), "vip "},
 		"quote in a password":            {inInstance("authentication {\nauth_pass a\"b'\n}"), "vip "},
+		"curly quotes that do no harm":   {inInstance("notify_master \"logger it’s up\" # “a”\nauthentication {\nauth_pass “a”\n}"), "it’s"},
 		"CR alone":                       {strings.ReplaceAll("# a comment\n"+inInstance("priority 9"), "\n", "\r"), "255 - 9"},
 		"one line":                       {"vrrp_instance A { virtual_ipaddress { 10.77.0.1 } }", `vip "10.77.0.1"`},
 	}
@@ -251,6 +252,9 @@ func TestWarnings(t *testing.T) {
 		"arguments of notify":           {inInstance(`notify "/bin/n x"`), []int{3}, `["/bin/n", "x", "INSTANCE", "A", "MASTER", "100"]`, ""},
 		"notify in a shell":             {inInstance(`notify "cd /; n"`), []int{3, 3}, `["bash", "-c", "cd /; n \"$@\"", "bash", "INSTANCE", "A", "BACKUP", "100"]`, ""},
 		"user of notify":                {inInstance("notify_master /bin/n root"), []int{3}, "the agent's user", ""},
+		"curly quotes":                  {inInstance("notify_master “/bin/echo up”"), []int{3, 3}, "notify_master: the line has curly quotes", "names a user"},
+		"curly quotes in straight ones": {withScript(`script "sh -c ‘a b’"`), []int{2}, "curly quotes", ""},
+		"curly quotes around a name":    {inInstance("interface “eth0”"), []int{3}, "curly quotes", ""},
 		"needs root":                    {inInstance(`notify_master "systemctl start a"`), []int{3}, "it needs root", ""},
 	}
 	for name, test := range tests {
@@ -369,6 +373,7 @@ func TestErrors(t *testing.T) {
 		"no number":         {inInstance("priority"), "line 3: priority needs a value"},
 		"brace alone":       {"a { } {", "line 1: there is a { without a keyword"},
 		"open quote":        {withScript(`script "b`), "line 2: the quote \" has no end"},
+		"one curly quote":   {withScript(`script "b”`), "line 2: the line has curly quotes"},
 		"sequence":          {"~SEQ(A, 1, 3) $A", "line 1: ~SEQ and ~LST cannot be imported"},
 		"not text":          {"\n\x7fELF\x00", "line 2: the line has a NUL byte"},
 		"tracked interface": {inInstance("track_interface { a/b }"), `line 3: "a/b" is not the name of an interface`},

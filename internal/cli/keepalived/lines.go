@@ -122,7 +122,11 @@ func (e *expander) final(f *file, at position, text string) error {
 			e.notes.warn(&directive{at: at, words: []string{name}}, "import does not replace it, so write out the value")
 		}
 	}
-	if keyword, pattern := cutBlank(text); isInclude(keyword) && pattern != "" {
+	keyword, pattern := cutBlank(text)
+	if curlyQuote.MatchString(text) && keyword != "auth_pass" {
+		e.notes.warn(&directive{at: at, words: []string{keyword}}, "%s", straightenQuotes)
+	}
+	if isInclude(keyword) && pattern != "" {
 		return e.include(f, &directive{at: at, words: []string{keyword, pattern}})
 	}
 	if err := e.emit(at, strings.TrimSuffix(text, `\`)); err != nil {

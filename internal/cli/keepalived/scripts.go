@@ -27,6 +27,12 @@ func parseScript(d *directive) (s script, err error) {
 		s.text, s.trailing = words[1], len(words) > 2
 		s.args, err = unquote(s.text)
 	}
+	if curlyQuote.MatchString(d.text) { // the cause of further words, and of a quote without an end
+		s.trailing = false
+		if err != nil {
+			err = errors.New(straightenQuotes)
+		}
+	}
 	if err == nil && (len(s.args) == 0 || strings.TrimSpace(s.args[0]) == "") {
 		err = errors.New("the script has no name")
 	}

@@ -3,11 +3,17 @@ package keepalived
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 )
 
 const blanks = " \t\n\r\v\f"
+
+// curlyQuote matches what a blog or a word processor makes of a quote, but not an apostrophe within a word.
+var curlyQuote = regexp.MustCompile(`[“”„″«»]|\B[‘’]|[‘’]\B`)
+
+const straightenQuotes = `the line has curly quotes, which keepalived and import read as letters. Replace them with " or '`
 
 // cutBlank splits a text after its first word.
 func cutBlank(text string) (word, rest string) {

@@ -6,6 +6,7 @@
 # - Programs run as the agent's user, which is not root under the packaged systemd unit. A
 #   script needs a #! line.
 # - A check fails if its program cannot be run, whereas keepalived ignores such a script.
+# - Only a check's exit code counts. Stopping keepalived moves no address.
 # - Hooks run one after the other, and their background processes end with them.
 
 # Left out:
