@@ -20,7 +20,7 @@
 #   }
 #
 # Each client needs a Consul agent; consul-vip expects it at 127.0.0.1:8500. Checks, hooks,
-# a token and TLS go into the variables config and env: see docs/reference/nomad.md.
+# a token and TLS go into the variables config and env: see docs/guides/nomad.md.
 
 job "consul-vip" {
   type = "system"

@@ -63,6 +63,7 @@ func (*jobCommand) flags(out io.Writer) (*flag.FlagSet, *jobOptions) {
 	fs.Func("constraint", "run only on clients that meet a `condition`, such as meta.edge=true or node.unique.name!=h1; may be repeated, and several values with = for one attribute mean one of them", o.AddConstraint)
 	fs.Func("node-pool", "run on the clients of this node `pool`, or of all pools with all (default: Nomad's default pool)", o.SetNodePool)
 	fs.Func("env", "a `variable` for the agent, as NAME=VALUE; may be repeated", o.AddVariable)
+	fs.IntVar(&o.CPU, "cpu", 0, "`MHz` to reserve on each client, for the agent with its checks and hooks (default: 100)")
 	fs.IntVar(&o.Memory, "memory", 0, "`megabytes` to reserve on each client (default: 128, and more from 500 addresses on)")
 	fs.IntVar(&o.MaxParallel, "max-parallel", 1, "the `number` of clients that are updated at a time")
 	return fs, o
@@ -85,6 +86,8 @@ func (o *jobOptions) check(fs *flag.FlagSet) error {
 		return usageError("-vip cannot be combined with a file or " + config.VIPsVariable + "; add the address there")
 	case given(fs, "memory") && o.Memory < job.MinMemory:
 		return usageError(fmt.Sprintf("-memory is %d, but the agent needs at least %d megabytes", o.Memory, job.MinMemory))
+	case given(fs, "cpu") && o.CPU < job.MinCPU:
+		return usageError(fmt.Sprintf("-cpu is %d, but it counts MHz, not cores, and must be at least %d", o.CPU, job.MinCPU))
 	case o.MaxParallel < 1:
 		return usageError("-max-parallel must be at least 1")
 	}

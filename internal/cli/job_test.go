@@ -13,6 +13,9 @@ import (
 // ownConsul names the Consul agent at each client's own address.
 const ownConsul = `consul { address = "${env("NOMAD_IP_http", "127.0.0.1")}:8500" }`
 
+const commandCheck = `check "web" { command = ["true"] }
+vip "10.77.0.2" { require = ["web"] }`
+
 func TestJob(t *testing.T) {
 	t.Setenv("ADDRESS", "of the caller")
 	t.Setenv("CONSUL_VIP_LOG_LEVEL", "of the caller")
@@ -37,6 +40,9 @@ func TestJob(t *testing.T) {
 		{one, "-nomad-version=2.0.5+ent", exitOK, "\n    disconnect {"},
 		{one, "-image=vip:1", exitOK, `image = "vip:1"`},
 		{one, `-binary=/a"b`, exitOK, `command = "/a\"b"`},
+		{one, "-cpu=2000", exitOK, "cpu    = 2000\n"},
+		{commandCheck, "", exitOK, `-cpu: Warning: Not set. With the default of 100 MHz, the command of check "web"`},
+		{one + `check "web" { tcp = "127.0.0.1:80" }`, "", exitOK, "vip.hcl:2:7: Warning: Unused check"},
 		{one, "-memory=64", exitOK, "memory = 64\n"},
 		{one, "-max-parallel=3", exitOK, "max_parallel      = 3\n"},
 		{one, "-constraint=node.class!=batch", exitOK, "\"${node.class}\"\n    operator  = \"!=\"\n    value     = \"batch\""},
@@ -82,6 +88,8 @@ func TestJob(t *testing.T) {
 		{one, "-vip=10.77.0.2", exitUsage, "cannot be combined"},
 		{one, "-image=a -binary=b", exitUsage, "not both"},
 		{one, "-image=", exitUsage, "must not be empty"},
+		{one, "-cpu=0", exitUsage, "at least 20"},
+		{one, "-cpu=2", exitUsage, "MHz, not cores"},
 		{one, "-memory=0", exitUsage, "at least 40"},
 		{one, "-max-parallel=0", exitUsage, "at least 1"},
 		{one, "-nomad-version=latest", exitUsage, "not a version"},
@@ -117,6 +125,8 @@ func TestJob(t *testing.T) {
 
 func TestJobAcceptsWhatWorksWithoutAWarning(t *testing.T) {
 	for _, test := range []struct{ block, args string }{
+		{commandCheck, "-cpu=100"},
+		{"check \"web\" { tcp = \"127.0.0.1:80\" }\nvip \"10.77.0.2\" { require = [\"web\"] }", ""},
 		{ownConsul, "-env=OTHER=${attr.cpu.arch} -env=CONSUL_VIP_VIP_PRIORITY=7"},
 		{`vip "fe80::1" { interface = "eth1" }`, "-env=CONSUL_VIP_VIP_INTERFACE=eth0"},
 		{`consul { token_file = "secrets/token" }`, "-env=CONSUL_HTTP_TOKEN_FILE=unused"},

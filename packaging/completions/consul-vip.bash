@@ -137,6 +137,7 @@ _consul_vip_command() {
             '-binary=path'
             '-config=file'
             '-constraint=condition'
+            '-cpu=MHz'
             '-env=variable'
             '-image=image'
             '-max-parallel=number'

@@ -26,6 +26,14 @@ const (
 	addressesPerStep = 500
 )
 
+// The CPU is in MHz. In Docker, and from Nomad 1.7 on also with raw_exec, it is the task's weight on a busy client.
+const (
+	// MinCPU keeps a number of cores from being taken for MHz.
+	MinCPU = 20
+
+	defaultCPU = 100
+)
+
 // listenVariable has the address at which Nomad checks the agent's readiness.
 const listenVariable = "NOMAD_ADDR_http"
 
@@ -59,6 +67,7 @@ func Render(o Options, texts config.Texts, paths ...string) (string, []config.Wa
 	r.checkPriority(env, files)
 	r.checkFiles(cfg)
 	r.checkPrograms(cfg)
+	r.checkCPU(cfg)
 	if err := r.err(); err != nil {
 		return "", nil, err
 	}
@@ -86,6 +95,7 @@ type file struct{ Name, Text string }
 var unsafeInName = regexp.MustCompile(`[^\w.-]`)
 
 func newValues(o Options, addresses int, files []config.File) values {
+	o.CPU = cmp.Or(o.CPU, defaultCPU)
 	o.Memory = cmp.Or(o.Memory, baseMemory+addresses/addressesPerStep*memoryPerStep)
 	v := values{
 		Options: o, Docker: o.Image != "", HasDisconnect: o.nomad.atLeast(1, 8),

@@ -15,6 +15,7 @@ type Options struct {
 	Binary      string
 	Image       string            // if set, the job uses Docker and ignores Binary
 	Env         map[string]string // the agent's environment
+	CPU         int               // in MHz; 0 selects the default
 	Memory      int               // in MB; 0 selects the default
 	MaxParallel int               // the clients that are updated at a time
 
