@@ -263,6 +263,6 @@ func TestCappedRoundsAwaitALateAnswer(t *testing.T) {
 		proof, err := s.wire.Prove(t.Context(), ProofConfig{Addr: vip, Source: source, Owners: []Host{peerHost}, Timeout: time.Minute})
 		require.NoError(t, err)
 		assert.Equal(t, ProvedByAnswer, proof.By)
-		assert.Less(t, proof.Took, 11*1050*time.Millisecond, "the bound in docs/reference/failures.md")
+		assert.Less(t, proof.Took, 11*1050*time.Millisecond, "the bound in docs/internals/bounds.md")
 	})
 }

@@ -32,12 +32,12 @@ var excuses = []*excuse{
 	{
 		name:   stallWithoutWitness,
 		when:   "the switch passes no ARP, and there is no gateway",
-		covers: "all", bound: untilDeadline, manual: "docs/reference/failures.md#no-witness",
+		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-cases.md#no-witness",
 	},
 	{
 		name:   startedInStall,
 		when:   "a process starts while the switch stalls, so no witness has ever answered it",
-		covers: "those of that host", bound: untilDeadline, manual: "docs/reference/failures.md#no-witness",
+		covers: "those of that host", bound: untilDeadline, manual: "docs/internals/rare-cases.md#no-witness",
 	},
 	{
 		name:   takenWhileAway,
@@ -47,7 +47,7 @@ var excuses = []*excuse{
 	{
 		name:   stoodStill,
 		when:   "a machine has just woken from a suspend, a pause or a stall",
-		covers: "those of that host", bound: bound{lasts: afterStandstill}, manual: "docs/reference/failures.md#a-suspended-machine-wakes",
+		covers: "those of that host", bound: bound{lasts: afterStandstill}, manual: "docs/internals/rare-cases.md#a-suspended-machine-wakes",
 	},
 	{
 		name:   lateRequest,
@@ -372,7 +372,7 @@ var (
 
 // The places in the manual that several rows have.
 const (
-	noBounds      = "docs/reference/failures.md#when-the-bounds-do-not-apply"
+	noBounds      = "docs/internals/bounds.md#when-the-bounds-do-not-apply"
 	lateTakeovers = "docs/internals/rare-cases.md#late-takeovers"
 	needlessMoves = "docs/internals/rare-cases.md#needless-moves"
 	hookEvents    = "docs/reference/hooks.md#events"
