@@ -55,8 +55,13 @@ func (c *statusCommand) Help() string {
   service checks, the host checks and the latest transitions. Only root and the
   agent's user have access. Of the other options only -json and -timeout apply.
 
-  Exit codes: 0 every address has an owner, 1 an address has none, or failure,
-  2 usage. With -watch: 0 stopped. With -local: 0 the agent responded, 1 failure.`, c.flags(nil).FlagSet)
+  An address has two owners if a member serves it while another program, such as
+  keepalived, has it on another member, on an interface other than lo. To find a
+  second owner that is no member, run "consul-vip doctor" on the owner.
+
+  Exit codes: 0 every address has one owner, 1 an address has none or two, or
+  failure, 2 usage. With -watch: 0 stopped. With -local: 0 the agent responded,
+  1 failure.`, c.flags(nil).FlagSet)
 }
 
 type statusFlags struct {
@@ -122,7 +127,7 @@ func (c *statusCommand) list(ctx context.Context, f *statusFlags, o *operator.Op
 	if s.Len() > 0 {
 		_, err = fmt.Fprintf(out, "\n%s", s)
 	}
-	return cmp.Or(err, f.ownerless(keys, rows))
+	return cmp.Or(err, f.checkOwners(keys, rows))
 }
 
 // writeDroppedProbes writes the owners that the members have found not to answer probes.
@@ -176,12 +181,12 @@ func (c *statusCommand) watch(f *statusFlags, name string) error {
 // shownCommands is how many commands an error suggests.
 const shownCommands = 3
 
-// ownerless returns an error that names the addresses without an owner, and those whose
+// checkOwners returns an error that names the addresses with no owner or with two, and those whose
 // owner is not known, or nil.
-func (f *statusFlags) ownerless(keys *state.State, rows []operator.Status) error {
+func (f *statusFlags) checkOwners(keys *state.State, rows []operator.Status) error {
 	found := map[string][]string{}
 	awaited := map[string]bool{}
-	var unpin, texts []string
+	var unpin, doubled, texts []string
 	for _, row := range rows {
 		who := peer.Awaited(keys, row.VIP)
 		switch {
@@ -193,6 +198,12 @@ func (f *statusFlags) ownerless(keys *state.State, rows []operator.Status) error
 			row.State = state.StatusFree
 		}
 		found[row.State] = append(found[row.State], row.VIP)
+		if others := peer.SecondOwners(keys, row.VIP); len(others) > 0 {
+			doubled = append(doubled, fmt.Sprintf("%s (%s, and keepalived or another program on %s)", row.VIP, row.Node, printable.List(others, printable.Few)))
+		}
+	}
+	if len(doubled) > 0 {
+		texts = append(texts, "two owners: "+printable.List(doubled, printable.Few))
 	}
 	if free := found[state.StatusFree]; len(free) > 0 {
 		texts = append(texts, "no owner: "+strings.Join(free, ", "))

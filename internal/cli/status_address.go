@@ -33,7 +33,7 @@ func (c *statusCommand) describe(ctx context.Context, f *statusFlags, o *operato
 	rows := operator.StatusesOf(keys, addresses)
 	o.NameHolders(ctx, rows)
 	if f.json {
-		return cmp.Or(printJSON(c.stdout, rows), f.ownerless(keys, rows))
+		return cmp.Or(printJSON(c.stdout, rows), f.checkOwners(keys, rows))
 	}
 	journals, unread := f.journals(ctx)
 	events := history.Filter{Addresses: addresses}.Apply(history.Merge(journals, keys))
@@ -44,7 +44,7 @@ func (c *statusCommand) describe(ctx context.Context, f *statusFlags, o *operato
 		s.say("Of the history, %v", unread)
 	}
 	_, err = s.WriteTo(c.stdout)
-	return cmp.Or(err, f.ownerless(keys, rows))
+	return cmp.Or(err, f.checkOwners(keys, rows))
 }
 
 // writeAccounts writes one paragraph for all addresses of which there is the same to say.

@@ -60,6 +60,23 @@ func serveKV(t *testing.T, pairs ...pair) *httptest.Server {
 	return s
 }
 
+func TestStatusFailsForTwoOwners(t *testing.T) {
+	const twoOwners = "consul-vip: two owners: 10.0.0.1 (h1, and keepalived or another program on h2)\n"
+	for ifname, want := range map[string]string{"eth0": twoOwners, "wlo": twoOwners, "lo": ""} {
+		s := serveKV(t,
+			pair{"web/.members/h1", []byte(`{"node":"h1","vips":{"10.0.0.1":100}}`), "s1"},
+			pair{"web/.members/h2", fmt.Appendf(nil, `{"node":"h2","ineligible":{"10.0.0.1 is already bound to %s by another program":["10.0.0.1"]}}`, ifname), "s3"},
+			pair{"web/10.0.0.1/.lock", []byte(`{"state":"held","node":"h1","session":"s1"}`), "s1"},
+		)
+		for _, args := range []string{"", "-json", "10.0.0.1", "-json 10.0.0.1"} {
+			var stdout, stderr bytes.Buffer
+			code := run(strings.Fields("status -prefix=web -http-addr="+s.URL+" "+args), &stdout, &stderr)
+			assert.Equal(t, want, stderr.String(), "%s %s", ifname, args)
+			assert.Equal(t, want != "", code == exitFailure, "%s %s", ifname, args)
+		}
+	}
+}
+
 func TestStatusJSON(t *testing.T) {
 	s := kv(t)
 	var stdout, stderr bytes.Buffer

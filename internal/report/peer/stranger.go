@@ -38,6 +38,18 @@ func OtherPrograms(s *leasestate.State, vip string) (nodes []string) {
 	return nodes
 }
 
+// SecondOwners returns the members on which another program has an address that an agent serves elsewhere, in order. An address
+// on lo does not count: the servers behind a load balancer with direct routing have it there, and answer no ARP for it.
+func SecondOwners(s *leasestate.State, vip string) []string {
+	owner := s.ServedBy(vip)
+	if owner == "" || Awaited(s, vip) != "" {
+		return nil
+	}
+	return slices.DeleteFunc(OtherPrograms(s, vip), func(node string) bool {
+		return node == owner || strings.HasSuffix(s.WhyIneligible(vip, node), " to lo"+boundByOther)
+	})
+}
+
 // Awaited names the program or the machine that has an address while the members wait for it, as a part of a sentence. It is
 // empty if they wait for none.
 func Awaited(s *leasestate.State, vip string) string {

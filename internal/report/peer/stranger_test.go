@@ -27,6 +27,7 @@ func TestWhomTheMembersWaitFor(t *testing.T) {
 		"a program":               {contested, "", "", program, "keepalived or another program on h2", false},
 		"during the proof":        {held, "s1", blocked, "", machine, false},
 		"served beside a program": {held, "s1", "", program, "", false},
+		"a program in the proof":  {held, "s1", blocked, program, "keepalived or another program on h2", false},
 		"a hook fails":            {held, "s1", "exit status 1", "", "", true},
 		"consul lock":             {"", "s9", "", program, "", false},
 	} {
@@ -37,6 +38,7 @@ func TestWhomTheMembersWaitFor(t *testing.T) {
 				`{"node":"h2","session":"s2","ineligible":{%q:["10.0.0.1"]},"unreachable":[{"vip":"10.0.0.1","owner":"h1"}]}`, tt.ineligible)},
 		}})
 		assert.Equal(t, tt.want, Awaited(s, "10.0.0.1"), name)
+		assert.Equal(t, name == "served beside a program", len(SecondOwners(s, "10.0.0.1")) > 0, name)
 		assert.Equal(t, tt.blamesFilter, len(UnreachableIn(s)) > 0, name)
 	}
 }
