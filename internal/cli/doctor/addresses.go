@@ -9,6 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/report/status"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -87,8 +88,8 @@ func (f *Facts) fixed() (names []string) {
 
 // served reports whether a member has bound an address, which it does only if no other machine answers for it.
 func (f *Facts) served(addr netip.Addr) bool {
-	if f.Keys == nil {
-		return false
+	if f.Keys == nil { // in an outage the agent remembers the owner
+		return f.Agent != nil && slices.ContainsFunc(f.Agent.Addresses, func(a status.Address) bool { return a.VIP == addr.String() && a.Owner != "" })
 	}
 	l := f.Keys.Locks[addr.String()]
 	return l.Session != "" && l.Record.State == leasestate.RecordHeld && len(l.Record.Before) == 0
@@ -134,16 +135,20 @@ func otherSegments(f *Facts, l Link) (findings []Finding) {
 func hasSubnet(p netip.Prefix) bool { return !p.IsSingleIP() }
 
 // sourceAddress finds IPv4 addresses that Linux may choose as the source of the host's own connections. It chooses the
-// first address of the route's subnet. An IPv6 address is bound as deprecated, which prevents that.
+// first address of the route's subnet. An IPv6 address is bound as deprecated, which prevents that. But dnsmasq advertises
+// a subnet with the lifetimes of the interface's addresses in it, so a prefix length does harm there too.
 func sourceAddress(f *Facts) (findings []Finding) {
-	var needless, routed []netip.Prefix
+	var needless, needless6, routed []netip.Prefix
 	for _, l := range f.Links {
 		for _, v := range l.VIPs {
+			inOwn := slices.ContainsFunc(l.Identity.Addrs, func(own netip.Prefix) bool { return own.Masked() == v.Prefix.Masked() })
 			switch {
-			case v.Addr().Is6() || !hasSubnet(v.Prefix):
-			case slices.ContainsFunc(l.Identity.Addrs, func(own netip.Prefix) bool { return own.Masked() == v.Prefix.Masked() }):
+			case !hasSubnet(v.Prefix):
+			case inOwn && v.Addr().Is6():
+				needless6 = append(needless6, v.Prefix)
+			case inOwn:
 				needless = append(needless, v.Prefix)
-			default:
+			case v.Addr().Is4():
 				routed = append(routed, v.Prefix)
 			}
 		}
@@ -159,6 +164,13 @@ func sourceAddress(f *Facts) (findings []Finding) {
 		findings = append(findings, Finding{
 			Status: Warning, Found: list(needless) + " can become the host's source address, if DHCP or a reconfiguration adds the host's own address again",
 			Cost: cost, Fix: fmt.Sprintf("vip %q", needless[0].Addr()), Where: "the configuration, without the prefix length",
+		})
+	}
+	if len(needless6) > 0 {
+		findings = append(findings, Finding{
+			Status: Warning, Found: "the host has its own address in the subnet, so the prefix length of " + list(needless6) + " is needless",
+			Cost: "if dnsmasq advertises the subnet on this host, it copies the floating address's lifetime, and clients deprecate their addresses",
+			Fix:  fmt.Sprintf("vip %q", needless6[0].Addr()), Where: "the configuration, without the prefix length",
 		})
 	}
 	return findings
