@@ -13,10 +13,11 @@ import (
 
 // ServiceInstance is the health of an instance of a service that is registered with the local agent.
 type ServiceInstance struct {
-	ID     string
-	Port   int    // 0 if it has none
-	Checks int    // how many it has, those of the node included
-	Reason string // why it is not fit, in one line; empty if all its checks are passing or only warning
+	ID      string
+	Port    int    // 0 if it has none
+	Checks  int    // how many it has, those of the node included
+	Checked bool   // it has a check of its own
+	Reason  string // why it is not fit, in one line; empty if all its checks are passing or only warning
 }
 
 // NotRegistered is why a service without an instance is not fit.
@@ -32,6 +33,7 @@ func (c *Client) ServiceInstances(ctx context.Context, service string) ([]Servic
 	instances := make([]ServiceInstance, len(found))
 	for i, s := range found {
 		instances[i] = ServiceInstance{Checks: len(s.Checks), Reason: reasonOf(s.Checks)}
+		instances[i].Checked = slices.ContainsFunc(s.Checks, func(c *api.HealthCheck) bool { return c != nil && c.ServiceID != "" })
 		if s.Service != nil {
 			instances[i].ID, instances[i].Port = s.Service.ID, s.Service.Port
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
 // An agent exits on purpose when it loses a lock. It keeps exiting if it has done so manyExits times, and has not run for
@@ -49,21 +50,24 @@ func agent(f *Facts) []Finding {
 		}}
 	}
 	if f.Agent != nil {
-		return agentSays(f.Agent)
+		return agentSays(f.Agent, consul.IsOutage(f.KeysErr))
 	}
 	return agentWithoutStatus(f)
 }
 
-func agentSays(s *status.Snapshot) []Finding {
+// agentSays judges the agent's status. In an outage, doctor gets no answer from Consul either.
+func agentSays(s *status.Snapshot, outage bool) []Finding {
 	finding := Finding{Status: Problem, Cost: noTakeover}
 	switch {
 	case len(s.Stuck) > 0:
 		finding.Found, finding.Fix = "the running agent is stuck in "+list(s.Stuck), "restart the agent"
+	case outage && (!s.Consul.Answers || s.NotMember != ""): // the check "consul" reports the outage, and what the agent can still do
+		return ok("the agent runs, and waits for Consul")
 	case s.Consul.Error != "" && !s.Consul.Answers:
 		finding.Found = "the running agent cannot use Consul: " + s.Consul.Error
 		finding.Fix = "if Consul's address, token or certificates have changed, restart the agent; a reload does not apply them"
 		if strings.Contains(s.Consul.Error, "response code: 429") {
-			finding.Fix = raiseLimits
+			finding.Fix = raiseLimit(s.Consul.Error)
 		}
 	case s.NotMember != "" || s.Consul.Session == "": // an older agent tells only the latter
 		finding.Found = "the running agent is not a member: " + cmp.Or(s.Consul.Error, s.NotMember, "it has no session")

@@ -9,6 +9,11 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
+// capped reports whether this configuration or the running agent has max_arp_rate.
+func (f *Facts) capped() bool {
+	return f.Config.MaxARPRate > 0 || f.Keys != nil && leasestate.Described[peer.Description](f.Keys, f.node()).MaxARPRate > 0
+}
+
 // arpRate finds members with another max_arp_rate. Each member keeps only to its share of its own cap, and its
 // requests count on the ports that answer them.
 func arpRate(f *Facts) []Finding {

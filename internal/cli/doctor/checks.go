@@ -3,11 +3,13 @@ package doctor
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 	"github.com/consul-vip/consul-vip/internal/system/health"
 )
 
@@ -17,7 +19,7 @@ type Result struct {
 	health.State
 }
 
-// programs finds the checks and hooks whose programs cannot start.
+// programs finds the checks and hooks whose programs cannot start, and the checks that work only with keepalived.
 func programs(f *Facts) (findings []Finding) {
 	commands := filter(f.Programs, func(p Program) bool { return p.Process == "" })
 	if len(commands) == 0 {
@@ -28,6 +30,12 @@ func programs(f *Facts) (findings []Finding) {
 			findings = append(findings, Finding{
 				Status: Problem, Found: fmt.Sprintf("%s cannot run: %v", p.Name, p.Err),
 				Cost: "it fails each time", Fix: "install or mend the program, or correct command", Where: "the block " + p.Name,
+			})
+		}
+		if p.StopsKeepalived {
+			findings = append(findings, Finding{
+				Status: Warning, Found: p.Name + " stops keepalived, which does not move an address of consul-vip",
+				Cost: "unless the script also fails, the address never leaves a dead service", Fix: sandbox.ExitInstead, Where: "the script of " + p.Name,
 			})
 		}
 	}
@@ -54,6 +62,27 @@ func serviceChecks(f *Facts) (findings []Finding) {
 		return findings
 	}
 	return orOK(findings, "this host passes %s", list(fit))
+}
+
+// serviceHealth finds the addresses that require nothing but Consul services without checks. An address of a pool also follows
+// the service that has asked for it, so it does not count.
+func serviceHealth(f *Facts) (findings []Finding) {
+	byService := map[string][]netip.Addr{}
+	for _, v := range f.Config.VIPs {
+		tested := slices.ContainsFunc(v.Require, func(check string) bool { return f.Unchecked[check] == "" })
+		if len(v.Require) > 0 && !tested && v.Pool == "" {
+			service := f.Unchecked[v.Require[0]]
+			byService[service] = append(byService[service], v.Addr())
+		}
+	}
+	for _, service := range slices.Sorted(maps.Keys(byService)) {
+		findings = append(findings, Finding{
+			Status: Warning, Found: fmt.Sprintf("the Consul service %s has no check, and nothing else tests it for %s", service, list(byService[service])),
+			Cost: "if the service hangs, the address stays on this host",
+			Fix:  "also require an http check, or add a check to the service block in Nomad or Consul",
+		})
+	}
+	return findings
 }
 
 // dependents are the addresses that require a check.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 	"github.com/consul-vip/consul-vip/internal/report/drift"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/system/health"
@@ -126,4 +128,26 @@ func TestFindProgram(t *testing.T) {
 		f.Config.Hooks = []config.Hook{{Name: "mail", Command: []string{"/no/such"}}}
 		f.Programs = readPrograms(f.Config)
 	}, Problem, `hook "mail" cannot run`}})
+}
+
+func TestServiceWithoutACheck(t *testing.T) {
+	for required, warnings := range map[string]int{"": 0, "registered": 1, "registered listed": 1, "registered answers": 0} {
+		f := healthy()
+		f.Config.VIPs[0].Require, f.Unchecked = strings.Fields(required), map[string]string{"registered": "traefik", "listed": "nginx"}
+		assert.Len(t, filter(serviceHealth(f), Finding.Wrong), warnings, required)
+	}
+}
+
+func TestCheckThatStopsKeepalived(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "check.sh")
+	require.NoError(t, os.WriteFile(script, []byte("curl -f localhost || systemctl stop keepalived\n"), 0o644))
+	for _, unit := range []*Sandbox{nil, {Limits: sandbox.Limits{NoRoot: true}, Network: true}} {
+		f := healthy()
+		f.Config.Checks, f.Config.VIPs[0].Require = []config.Check{{Name: "web", Command: []string{"sh", script}}}, []string{"web"}
+		f.Programs, f.Sandbox = readPrograms(f.Config), unit
+		wrong := filter(Examine(f), Finding.Wrong)
+		require.Len(t, wrong, 1, "no advice to run as root")
+		assert.Contains(t, wrong[0].Found, `check "web" stops keepalived`)
+		assert.Contains(t, wrong[0].Fix, "exit 1")
+	}
 }

@@ -17,9 +17,15 @@ import (
 
 const consulConfiguration = "Consul's configuration"
 
-// raiseLimits is the fix for status 429. All programs that reach Consul from one address share the limit on connections.
-const raiseLimits = "raise limits { http_max_conns_per_client } of the Consul agent, or stop the program that uses up its connections; " +
-	"if the error speaks of a rate, raise request_limits of the servers"
+// raiseLimit returns the fix for an error with status 429. The word "rate" does not tell Consul's limits apart, because the
+// error for too many connections ends with "please rate limit your calls".
+func raiseLimit(message string) string {
+	if strings.Contains(message, "rate limit exceeded") {
+		return "raise limits { request_limits } of Consul's servers, or limits { rpc_rate } of the Consul agent"
+	}
+	// All programs that reach Consul from one address share this limit.
+	return "raise limits { http_max_conns_per_client } of the Consul agent, or stop the program that uses up its connections"
+}
 
 // ofConsul wraps a check that can run only if the Consul agent's settings are known.
 func ofConsul(run func(*Facts, *consul.Agent) []Finding) func(*Facts) []Finding {
@@ -42,7 +48,7 @@ func consulAnswers(f *Facts) []Finding {
 		}
 		return ok("answers, but refuses this token")
 	case consul.HTTPStatus(f.KeysErr) == http.StatusTooManyRequests:
-		finding.Fix = raiseLimits
+		finding.Fix = raiseLimit(f.KeysErr.Error())
 	case err == nil:
 		finding.Fix = "check that the Consul agent has joined, and that the servers have a leader: consul operator raft list-peers"
 	case consul.NobodyListens(err):
@@ -68,7 +74,7 @@ func outageCost(f *Facts) string {
 	switch {
 	case f.Agent != nil && f.Agent.Consul.Answers:
 		return "doctor cannot check the cluster; the running agent reaches Consul"
-	case failsOver:
+	case failsOver && !f.capped():
 		return "running agents serve on and fail over, but no command works, and an agent that starts now takes no address" + local
 	case keeps:
 		return "running agents serve on, but no address can move" + local

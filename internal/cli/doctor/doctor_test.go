@@ -129,6 +129,7 @@ func TestConsulInAnOutage(t *testing.T) {
 		"this host takes no address": func(*Facts) {},
 		"but no address can move":    func(f *Facts) { f.Config.VIPs[0].KeepOnOutage = true },
 		"serve on and fail over":     func(f *Facts) { f.Config.VIPs[0].FailoverOnOutage = true },
+		"serve on, but":              capped,
 		"status -local": func(f *Facts) {
 			f.Inferred, f.Agent = true, &status.Snapshot{Addresses: []status.Address{{State: status.StandingIn, OnOutage: "failover"}}}
 		},
@@ -139,6 +140,38 @@ func TestConsulInAnOutage(t *testing.T) {
 		got := consulAnswers(f)[0]
 		assert.Equal(t, "Consul does not answer: reading the keys: No cluster leader", got.Found)
 		assert.Contains(t, got.Cost, cost)
+	}
+}
+
+func TestAnOutageIsOneProblem(t *testing.T) {
+	for name, change := range map[string]func(*Facts){
+		"a standby":       func(*Facts) {},
+		"no session":      func(f *Facts) { f.Agent.NotMember = "no session" },
+		"a router":        func(f *Facts) { f.Links[0].Identity.Gateway = ip(vip4) },
+		"another segment": func(f *Facts) { f.Unplaced = []Unplaced{{Addr: ip("10.9.0.1"), Err: netif.ErrNoInterface}} },
+	} {
+		f := healthy()
+		f.Keys, f.KeysErr = nil, api.StatusError{Code: 500, Body: "No cluster leader"}
+		f.Agent = &status.Snapshot{Consul: status.Consul{Error: "No cluster leader"}, Addresses: []status.Address{{VIP: vip4, Owner: "h2", OnOutage: "failover"}}}
+		change(f)
+		wrong := filter(Examine(f), Finding.Wrong)
+		require.Len(t, wrong, 1, name)
+		assert.Contains(t, wrong[0].Cost, "serve on and fail over", name)
+	}
+}
+
+func TestAdviceOnStatus429NamesOneLimit(t *testing.T) {
+	for body, ofRequests := range map[string]bool{
+		"Your IP is issuing too many concurrent connections, please rate limit your calls": false,
+		"rate limit exceeded, try again later":                                             true,
+	} {
+		f := healthy()
+		f.KeysErr = api.StatusError{Code: 429, Body: body}
+		f.Agent = &status.Snapshot{Consul: status.Consul{Error: f.KeysErr.Error()}}
+		for _, finding := range append(consulAnswers(f), agent(f)...) {
+			assert.Equal(t, ofRequests, strings.Contains(finding.Fix, "request_limits"), body)
+			assert.Equal(t, !ofRequests, strings.Contains(finding.Fix, "http_max_conns_per_client"), body)
+		}
 	}
 }
 
@@ -169,7 +202,20 @@ func TestHost(t *testing.T) {
 		"on the address": {func(f *Facts) { f.Listeners = listens }, Warning, "sysctl -w net.ipv4.ip_nonlocal_bind=1\n"},
 		"allowed":        {func(f *Facts) { f.Listeners, f.Sysctls[nonlocalBind4] = listens, 1 }, OK, ""},
 	})
+	ipv6Beside := func(gateway4, gateway6 netip.Addr) func(*Facts) {
+		return func(f *Facts) {
+			f.serve(vip6 + "/128")
+			f.join(member(1, vip6), member(2, vip6))
+			f.Links[0].Identity.Gateway, f.Links[0].Identity.Gateway6 = gateway4, gateway6
+		}
+	}
 	expect(t, "witness", map[string]situation{
+		"IPv6 by IPv4":  {ipv6Beside(ip("10.77.0.1"), netip.Addr{}), OK, "10.77.0.1"},
+		"an unused one": {ipv6Beside(netip.Addr{}, ip("fe80::9")), Problem, "no IPv4 gateway"},
+		"only IPv6": {func(f *Facts) {
+			ipv6Beside(netip.Addr{}, ip("fe80::9"))(f)
+			f.Links[0].Identity.Addrs = f.Links[0].Identity.Addrs[1:]
+		}, OK, "fe80::9"},
 		"two hosts":     {func(f *Facts) { f.join(member(1, vip4), member(2, vip4)) }, Problem, "third member"},
 		"about to join": {func(f *Facts) { f.join(member(2, vip4), member(3, vip4)) }, OK, "2 other members"},
 		"a gateway":     {func(f *Facts) { f.join(); f.Links[0].Identity.Gateway = ip("10.77.0.1") }, OK, "10.77.0.1"},

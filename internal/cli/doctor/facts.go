@@ -35,9 +35,11 @@ type Facts struct {
 	Sysctls      Sysctls
 	Pings        []Pinged
 	Probes       []Probed
-	Programs     []Program // of the checks and hooks
-	Sandbox      *Sandbox  // nil if systemd does not run the agent
-	Results      []Result  // of the required checks
+	Owned        []Owned
+	Programs     []Program         // of the checks and hooks
+	Sandbox      *Sandbox          // nil if systemd does not run the agent
+	Results      []Result          // of the required checks
+	Unchecked    map[string]string // the Consul services without a check, by the name of the check that follows each
 
 	// Agent is what the running agent tells at its socket, or nil. Its Settings are nil if it is of an older version.
 	Agent *status.Snapshot
@@ -130,8 +132,12 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task,
 	f.readSupervisors(ctx)
 	f.readShutdown(ctx)
 	f.readResults(ctx, client)
+	f.readUnchecked(ctx, client)
 	f.readServices(ctx, client)
 	f.readProbes(ctx)
+	if err := f.readConflicts(ctx); err != nil {
+		return nil, err
+	}
 	return f, nil
 }
 

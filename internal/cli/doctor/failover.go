@@ -51,7 +51,7 @@ func (f *Facts) unwitnessed() map[netip.Addr]bool {
 	found := map[netip.Addr]bool{}
 	for _, l := range f.Links {
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-			if w := f.witnessesOn(l, family); w.Gateway.Addr.IsValid() || len(w.Named) > 0 || len(w.Others) > 1 {
+			if w := f.witnessesOn(l, f.checkedBy(l, family)); w.Gateway.Addr.IsValid() || len(w.Named) > 0 || len(w.Others) > 1 {
 				continue
 			}
 			for _, addr := range l.floating(func(addr netip.Addr) bool { return announcer.Of(addr) == family }) {

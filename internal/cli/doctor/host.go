@@ -79,6 +79,8 @@ func unplaced(f *Facts) Finding {
 		return Finding{Status: OK, Found: "only other members have the subnet of " + list(f.Unplaced)}
 	case f.Inferred:
 		return Finding{Status: Skipped, Found: "only the configuration names the interface of " + list(missing)}
+	case f.Keys == nil && f.Agent != nil:
+		return Finding{Status: Skipped, Found: fmt.Sprintf("no interface for %s, and the members that may have the subnet are unknown", list(missing))}
 	case missing[0].Elsewhere:
 		return Finding{
 			Status: Problem, Found: fmt.Sprintf("no interface for %s: only other members have the subnet", list(missing)),
@@ -162,10 +164,13 @@ func listeners(f *Facts) (findings []Finding) {
 // witness checks that the host check has a witness. One other member is not enough, because that is the host being checked.
 func witness(f *Facts) (findings []Finding) {
 	for _, l := range f.Links {
+		var needed []announcer.Family
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-			if !slices.ContainsFunc(l.VIPs, func(v config.VIP) bool { return v.HostCheck.Misses > 0 && announcer.Of(v.Addr()) == family }) {
-				continue
+			if slices.ContainsFunc(l.VIPs, func(v config.VIP) bool { return v.HostCheck.Misses > 0 && announcer.Of(v.Addr()) == family }) {
+				needed = append(needed, f.checkedBy(l, family))
 			}
+		}
+		for _, family := range slices.Compact(needed) {
 			switch w := f.witnessesOn(l, family); {
 			case w.Gateway.Addr.IsValid():
 				findings = append(findings, ok("the gateway %s on %s", w.Gateway.Addr, l.Name)...)
@@ -179,7 +184,7 @@ func witness(f *Facts) (findings []Finding) {
 				findings = append(findings, Finding{
 					Status: Problem, Found: fmt.Sprintf("%s has no %s gateway, and fewer than two other members", l.Name, family),
 					Cost: "the host check has no effect: a dead host keeps its addresses for about 6 s, until Consul notices",
-					Fix:  "name a station in host_check { witnesses }, or start a third member, or add a default route through " + l.Name + ", or accept it with host_check { misses = 0 }",
+					Fix:  "name a machine in host_check { witnesses }, or start a third member, or add a default route through " + l.Name + ", or accept it with host_check { misses = 0 }",
 				})
 			}
 		}

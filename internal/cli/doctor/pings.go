@@ -92,9 +92,19 @@ func (f *Facts) witnessesOn(l Link, family announcer.Family) announcer.Witnesses
 	return l.Witnesses(f.Keys, family, f.node())
 }
 
+// checkedBy returns the family of the host check for the owners of addresses of a family, and so of its witnesses. The agent
+// checks the owner of an IPv6 address by IPv4 if both hosts have that.
+func (f *Facts) checkedBy(l Link, family announcer.Family) announcer.Family {
+	has4 := slices.ContainsFunc(l.Identity.Addrs, func(own netip.Prefix) bool { return own.Addr().Is4() })
+	if has4 && len(l.Members(f.Keys, announcer.IPv4, "")) >= len(l.Members(f.Keys, announcer.IPv6, "")) {
+		return announcer.IPv4
+	}
+	return family
+}
+
 // openWire opens a wire, and runs it until ctx ends or closeWire is called.
-func openWire(ctx context.Context, l Link, family announcer.Family) (wire *announcer.Wire, closeWire func(), err error) {
-	wire, err = announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, announcer.Options{Source: l.Identity.Source})
+func openWire(ctx context.Context, l Link, family announcer.Family, o announcer.Options) (wire *announcer.Wire, closeWire func(), err error) {
+	wire, err = announcer.OpenPinging(&net.Interface{Index: l.Index, Name: l.Name, HardwareAddr: l.MAC}, family, o)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -108,7 +118,7 @@ func openWire(ctx context.Context, l Link, family announcer.Family) (wire *annou
 
 // pingAll fills in the results of targets. It joins its goroutines.
 func pingAll(ctx context.Context, l Link, family announcer.Family, targets []Pinged) []Pinged {
-	wire, closeWire, err := openWire(ctx, l, family)
+	wire, closeWire, err := openWire(ctx, l, family, announcer.Options{Source: l.Identity.Source})
 	if err != nil {
 		return []Pinged{{Name: l.Name, Err: err}}
 	}

@@ -57,7 +57,7 @@ func (f *Facts) otherOwners(l Link, family announcer.Family) (owners []Probed) {
 		return nil
 	}
 	pause := probePause
-	if f.Config.MaxARPRate > 0 {
+	if f.capped() {
 		pause = cappedProbePause
 	}
 	for _, v := range l.VIPs {
@@ -77,7 +77,7 @@ func (f *Facts) otherOwners(l Link, family announcer.Family) (owners []Probed) {
 
 // tryProbes returns the result for the first of the owners that answers pings, or else for the last.
 func tryProbes(ctx context.Context, l Link, family announcer.Family, owners []Probed) Probed {
-	wire, closeWire, err := openWire(ctx, l, family)
+	wire, closeWire, err := openWire(ctx, l, family, announcer.Options{Source: l.Identity.Source})
 	if err != nil {
 		return Probed{Probes: owners[0].Probes, Err: err}
 	}

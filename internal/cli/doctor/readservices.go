@@ -50,6 +50,22 @@ func (f *Facts) readServices(ctx context.Context, client *consul.Client) {
 	}
 }
 
+// readUnchecked finds the required Consul services that are registered without any check. client is nil only if f.Consul is.
+func (f *Facts) readUnchecked(ctx context.Context, client *consul.Client) {
+	if f.Consul == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, servicesTimeout)
+	defer cancel()
+	f.Unchecked = map[string]string{}
+	for _, c := range filter(f.Config.Required(), func(c config.Check) bool { return c.Service != "" }) {
+		instances, _ := client.ServiceInstances(ctx, c.Service) // the checks "acl" and "checks" report a failure
+		if len(instances) > 0 && !slices.ContainsFunc(instances, func(i consul.ServiceInstance) bool { return i.Checked }) {
+			f.Unchecked[c.Name] = c.Service
+		}
+	}
+}
+
 // servicesOf returns the Consul services that an address requires, or that have asked for it.
 func (f *Facts) servicesOf(v config.VIP) (services []string) {
 	for _, c := range f.Config.Checks {

@@ -117,11 +117,14 @@ func readPrograms(cfg *config.Config) (programs []Program) {
 		text := shell(args...)
 		program, _ := exec.LookPath(args[0])
 		for _, word := range append(strings.Fields(strings.Join(args[1:], " ")), program) {
-			if script := readBeginning(word); strings.HasPrefix(script, "#!") {
+			if script := readBeginning(word); strings.HasPrefix(script, "#!") || path.Ext(word) == ".sh" {
 				text += "\n" + script
 			}
 		}
 		p := Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: findProgram(args)}
+		if kind == "check" {
+			p.Text, p.StopsKeepalived = sandbox.StopsKeepalived(text)
+		}
 		if file, err := filepath.EvalSymlinks(program); err == nil && path.IsAbs(file) {
 			p.File, p.Private = file, onlyForRoot(os.DirFS("/"), file)
 		}

@@ -32,6 +32,8 @@ type Program struct {
 	Err     error  // why it cannot start, or nil
 	File    string // of the program, without symbolic links; empty if unknown
 	Private string // that file or one of its directories, if only root may use it
+	// StopsKeepalived is set for a check that does so. Text lacks that command, which needs no permission but a replacement.
+	StopsKeepalived bool
 }
 
 // sandboxed finds the checks and hooks that work in a shell, but not under the unit.
@@ -86,6 +88,8 @@ func consulUnit(f *Facts) []Finding {
 	switch {
 	case f.Sandbox == nil || f.Sandbox.ConsulType == "" || !slices.ContainsFunc(f.Config.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }):
 		return nil
+	case f.Agent == nil && len(f.Supervisors) == 0 && f.Nomad != nil && f.Nomad.node != "":
+		return nil // the package has installed the unit, but Nomad may be meant to run the agent
 	case !strings.HasPrefix(f.Sandbox.ConsulType, "notify"):
 		return ok("the agent does not wait until consul.service has joined its cluster")
 	}

@@ -42,6 +42,11 @@ func TestConsulUnit(t *testing.T) {
 	f := healthy()
 	f.Sandbox = &Sandbox{ConsulType: "notify"}
 	assert.Empty(t, consulUnit(f), "without keep, the agent needs Consul anyway")
+	keeps("notify")(f)
+	f.Nomad = &Nomad{node: "h1"}
+	assert.Empty(t, consulUnit(f), "on a client of Nomad, before the job runs")
+	f.Supervisors = []Supervisor{{Name: "systemd"}}
+	assert.NotEmpty(t, consulUnit(f), "the unit is in use")
 }
 
 func TestParseUnit(t *testing.T) {
