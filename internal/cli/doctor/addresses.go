@@ -9,7 +9,6 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
-	"github.com/consul-vip/consul-vip/internal/report/status"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -89,7 +88,7 @@ func (f *Facts) fixed() (names []string) {
 // served reports whether a member has bound an address, which it does only if no other machine answers for it.
 func (f *Facts) served(addr netip.Addr) bool {
 	if f.Keys == nil { // in an outage the agent remembers the owner
-		return f.Agent != nil && slices.ContainsFunc(f.Agent.Addresses, func(a status.Address) bool { return a.VIP == addr.String() && a.Owner != "" })
+		return f.agentsView(addr).Owner != ""
 	}
 	l := f.Keys.Locks[addr.String()]
 	return l.Session != "" && l.Record.State == leasestate.RecordHeld && len(l.Record.Before) == 0

@@ -192,6 +192,8 @@ func TestHost(t *testing.T) {
 		"missing":        {func(f *Facts) { f.Unplaced = missing }, Problem, "10.9.0.1: no such interface"},
 		"not configured": {func(f *Facts) { f.Unplaced, f.Inferred = missing, true }, Skipped, "10.9.0.1"},
 		"down":           {func(f *Facts) { f.Links[0].Up, f.Links[0].Name = false, "a;b" }, Problem, "ip link set 'a;b' up\n"},
+		"one of two":     {func(f *Facts) { f.Links[0].Ambiguous = netif.ErrAmbiguous }, Warning, `interface = "eth0"`},
+		"no choice":      {func(f *Facts) { f.Unplaced = []Unplaced{{Addr: ip(vip4), Err: netif.ErrAmbiguous}} }, Problem, "\ninterface = \"NAME\"\n"},
 		"a tunnel":       {func(f *Facts) { f.Links[0].MAC = nil }, Problem, "not an Ethernet"},
 		"foreign":        {func(f *Facts) { f.Links[0].Foreign = []netip.Addr{ip(vip4)} }, Problem, "another program has bound " + vip4},
 		"no address":     {func(f *Facts) { f.Links[0].Identity.Addrs = nil }, Warning, "no address of its own"},

@@ -78,6 +78,8 @@ type Link struct {
 	Foreign []netip.Addr // those of VIPs that another program has bound on this host
 	Bound   []netip.Addr // those of VIPs that it has now
 	Ahead   []netip.Addr // those of Bound that Linux lists before all of its own addresses
+	// Ambiguous names the interfaces among which this one was chosen. It is nil if no other one fits.
+	Ambiguous error
 	// NetworkFile is the file by which systemd-networkd configures it, or empty. Kept says that networkd keeps
 	// the addresses of other programs.
 	NetworkFile string
@@ -155,6 +157,17 @@ func (f *Facts) member() (m leasestate.Member, runs bool) {
 		m, runs = f.Keys.Members[f.node()]
 	}
 	return m, runs
+}
+
+// agentsView returns what the running agent tells of an address, or the zero value.
+func (f *Facts) agentsView(addr netip.Addr) status.Address {
+	if f.Agent != nil {
+		name := addr.String()
+		if i := slices.IndexFunc(f.Agent.Addresses, func(a status.Address) bool { return a.VIP == name }); i >= 0 {
+			return f.Agent.Addresses[i]
+		}
+	}
+	return status.Address{}
 }
 
 // floating returns the addresses that this host may bind.

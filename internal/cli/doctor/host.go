@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 func configuration(f *Facts) (findings []Finding) {
@@ -65,7 +67,15 @@ func interfaces(f *Facts) (findings []Finding) {
 		findings = append(findings, unplaced(f))
 	}
 	for _, l := range f.Links {
-		findings = append(findings, orOK(linkFaults(l), "%s for %s", l.Name, list(l.floating(netip.Addr.IsValid)))...)
+		faults := linkFaults(l)
+		if l.Ambiguous != nil && !f.Inferred {
+			faults = append(faults, Finding{
+				Status: Warning, Found: fmt.Sprintf("%v; the agent takes %s", l.Ambiguous, l.Name),
+				Cost: "the choice depends on the order of the routes, so a restart may change it",
+				Fix:  fmt.Sprintf("interface = %q", l.Name), Where: "the vip block",
+			})
+		}
+		findings = append(findings, orOK(faults, "%s for %s", l.Name, list(l.floating(netip.Addr.IsValid)))...)
 	}
 	return findings
 }
@@ -79,6 +89,11 @@ func unplaced(f *Facts) Finding {
 		return Finding{Status: OK, Found: "only other members have the subnet of " + list(f.Unplaced)}
 	case f.Inferred:
 		return Finding{Status: Skipped, Found: "only the configuration names the interface of " + list(missing)}
+	case errors.Is(missing[0].Err, netif.ErrAmbiguous):
+		return Finding{
+			Status: Problem, Found: fmt.Sprintf("the agent cannot choose an interface for %s: %v", list(missing), missing[0].Err),
+			Cost: "this host cannot take these addresses", Fix: `interface = "NAME"`, Where: "the vip block",
+		}
 	case f.Keys == nil && f.Agent != nil:
 		return Finding{Status: Skipped, Found: fmt.Sprintf("no interface for %s, and the members that may have the subnet are unknown", list(missing))}
 	case missing[0].Elsewhere:

@@ -107,6 +107,11 @@ func (f *Facts) place(has *netif.Interfaces) {
 			continue
 		}
 		ifi, err := has.Find(v.Addr(), v.Interface)
+		var ambiguous error
+		if errors.Is(err, netif.ErrAmbiguous) {
+			ambiguous = err
+			ifi, err = f.choose(has, v.Addr())
+		}
 		if err != nil {
 			_, bySubnet := has.Find(v.Addr(), "")
 			elsewhere := errors.Is(bySubnet, netif.ErrNoInterface) && f.Keys != nil && peer.AnyHasInterface(f.Keys, v.Addr(), v.Interface)
@@ -120,8 +125,19 @@ func (f *Facts) place(has *netif.Interfaces) {
 			i, f.Links = len(f.Links), append(f.Links, l)
 		}
 		f.Links[i].VIPs = append(f.Links[i].VIPs, v)
+		f.Links[i].Ambiguous = cmp.Or(f.Links[i].Ambiguous, ambiguous)
 	}
 	slices.SortFunc(f.Links, func(a, b Link) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// choose returns one of several interfaces in an address's subnet: the one that the running agent has kept, or else the one
+// that a new agent would take.
+func (f *Facts) choose(has *netif.Interfaces, addr netip.Addr) (*net.Interface, error) {
+	if name := f.agentsView(addr).Interface; name != "" {
+		return has.Find(addr, name)
+	}
+	place, err := has.Choose(addr)
+	return place.Interface, err
 }
 
 // Sysctls are values by name, such as net.ipv4.conf.eth0.proxy_arp. One that cannot be read is missing.
