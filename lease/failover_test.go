@@ -211,9 +211,16 @@ func TestFreeLeavesALockThatWasTakenBack(t *testing.T) {
 // A member that is cut off finds every address silent, and its write may arrive when the line is back.
 func TestFreeNeedsALivingSession(t *testing.T) {
 	trio(t, func(c *cluster) {
-		before := c.h1.consul.Get(lockKey)
-		c.h1.consul.Destroy(c.h1.session("h3"))
+		before, session := c.h1.consul.Get(lockKey), c.h1.session("h3")
+		// The session ends while the write is under way. Any earlier, h3 might get a new one first.
+		c.h1.consul.On(simconsul.Only("/v1/txn", func(_ http.ResponseWriter, r *http.Request) bool {
+			if strings.Contains(body(r), lockKey) {
+				c.h1.consul.Destroy(session)
+			}
+			return false
+		}))
 		c.h3.process.Free(c.h3.t.Context(), vip, before.ModifyIndex, assert.AnError)
+		assert.NotContains(t, c.h1.consul.Sessions(), session, "h3 has sent no write")
 		assert.Equal(t, before.Session, c.h1.consul.Get(lockKey).Session)
 	})
 }

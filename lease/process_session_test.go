@@ -172,9 +172,7 @@ func TestAllSessionsAreDestroyed(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
 		began := time.Now()
-		for _, id := range b.consul.Sessions() {
-			b.consul.Destroy(id)
-		}
+		b.consul.Destroy(b.consul.Sessions()...)
 		h.ends(SessionLost)
 		next.acquired()
 		assert.Less(t, time.Since(began), 3*time.Second)

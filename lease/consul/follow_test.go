@@ -233,8 +233,7 @@ func TestHistoryCountsWhenTheIndexGoesBack(t *testing.T) {
 		before := all[len(all)-1]
 		assert.EqualValues(t, 0, before.History)
 
-		f.Replace(20)
-		f.Put("p/a/.lock", `{"state":"held","node":"h2"}`, "s2")
+		f.restore(20, func(c *simconsul.Consul) { c.Put("p/a/.lock", `{"state":"held","node":"h2"}`, "s2") })
 		time.Sleep(2 * watchWait)
 		all = f.all()
 		require.NotEmpty(t, all)
@@ -451,17 +450,25 @@ func fill(c *simconsul.Consul, value string) {
 	}
 }
 
-// swap gives the keys of fill another value at the same index. It takes one step, so the watch sees nothing in between.
-func (f *following) swap(value string) {
+// restore replaces the store by one that was empty at an index, and then got some writes. It takes one step, so the
+// watch sees nothing in between.
+func (f *following) restore(index uint64, write func(*simconsul.Consul)) {
 	other := simconsul.New(f.t)
 	defer other.Close()
-	other.Replace(f.Index() - longList - 1)
-	fill(other, value)
-	require.Equal(f.t, f.Index(), other.Index())
+	other.Replace(index)
+	write(other)
 	require.NoError(f.t, f.Restore(other.Snapshot()))
 }
 
+// swap gives the keys of fill another value at the same index.
+func (f *following) swap(value string) {
+	index := f.Index()
+	f.restore(index-longList-1, func(c *simconsul.Consul) { fill(c, value) })
+	require.Equal(f.t, index, f.Index())
+}
+
 func TestFollowQuietList(t *testing.T) {
+	repin := func(c *simconsul.Consul) { c.Put("p/0/pin", "h2", "") }
 	for name, tt := range map[string]struct {
 		event      func(*following)
 		within     time.Duration
@@ -469,9 +476,9 @@ func TestFollowQuietList(t *testing.T) {
 		consistent bool
 	}{
 		"nothing":                        {func(*following) {}, watchWait, "h1", false},
-		"a change":                       {func(f *following) { f.Put("p/0/pin", "h2", "") }, 0, "h2", false},
+		"a change":                       {func(f *following) { repin(f.Consul) }, 0, "h2", false},
 		"a reread":                       {func(f *following) { f.reread.Set() }, 0, "h1", true},
-		"a lower index":                  {func(f *following) { f.Replace(1); f.Put("p/0/pin", "h2", "") }, watchWait, "h2", true},
+		"a lower index":                  {func(f *following) { f.restore(1, repin) }, watchWait, "h2", true},
 		"a write that is not shown":      {func(f *following) { f.client.writer.written.Store(f.Index() + 1) }, 2 * watchWait, "h1", true},
 		"other values at the same index": {func(f *following) { f.swap("h2") }, 30 * time.Second, "h2", true},
 	} {

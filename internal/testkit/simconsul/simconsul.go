@@ -26,6 +26,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/require"
@@ -246,8 +247,14 @@ func (c *Consul) Begin(id, name string) {
 
 func named(id, name string) Session { return Session{ID: id, Name: name, Node: "h1"} }
 
-// Destroy ends a session, which frees its keys.
-func (c *Consul) Destroy(id string) { require.NoError(c.t, c.DestroySession(id)) }
+// Destroy ends sessions in one step, which frees their keys.
+func (c *Consul) Destroy(ids ...string) {
+	c.must(func(s *store) {
+		for _, id := range ids {
+			s.end(id, "destroyed", time.Now())
+		}
+	})
+}
 
 // Advance moves the index forward, as writes elsewhere do.
 func (c *Consul) Advance(index uint64) {
