@@ -15,6 +15,7 @@ import (
 // TestBidWithLostAnswers loses so many of the witness's answers that the proof of a bid has to pause. The same bid goes on
 // when the witness answers again, and does not blame it.
 func TestBidWithLostAnswers(t *testing.T) {
+	needsOverlay(t)
 	const gatewayOff = 160 * ms
 	synctest.Test(t, func(t *testing.T) {
 		cfg := plainConfig(1)

@@ -13,6 +13,7 @@ import (
 // TestCappedCrash starts a cluster with the lowest max_arp_rate, and crashes the host with the most addresses. No port
 // exceeds the rate, and the other hosts have all addresses in time.
 func TestCappedCrash(t *testing.T) {
+	needsOverlay(t)
 	if race || testing.Short() {
 		t.Skip("takes long, and minutes with the race detector; other tests run the same code with it")
 	}

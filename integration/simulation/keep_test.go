@@ -82,6 +82,7 @@ func TestNoWaitForADeadKeeper(t *testing.T) {
 // gapAfterElection lets the owner fail when Consul loses its leader for a second. It returns how long the address is down
 // after the owner's session has ended.
 func gapAfterElection(t *testing.T, cfg config.Config, fail func(*cluster, fault) func()) (gap time.Duration) {
+	needsOverlay(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, addr := newPlain(cfg, 3).withGateway(), cfg.VIPs[0].Addr()
 		for _, s := range c.net.segment.stations {

@@ -17,6 +17,7 @@ const (
 // TestManyHosts has twenty hosts share two hundred addresses, ten each. Then one of them crashes, and
 // the others share what it had.
 func TestManyHosts(t *testing.T) {
+	needsOverlay(t)
 	if race || testing.Short() {
 		t.Skip("takes long, and minutes with the race detector; other tests run the same code with it")
 	}

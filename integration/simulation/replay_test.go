@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	cryptorand "crypto/rand"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -43,6 +44,16 @@ func replays(t *testing.T) bool {
 		synctest.Test(t, func(*testing.T) { drawn[i] = rand.Uint64() })
 	}
 	return drawn[0] == drawn[1]
+}
+
+// needsOverlay skips a test that runs agents under plain "go test". With Go's own scheduler it could meet a rare violation
+// by chance, and nobody could repeat that. It does run if make or -run asks for it.
+func needsOverlay(t *testing.T) {
+	t.Helper()
+	asked := os.Getenv("INTEGRATION_SIMULATE") != "" || flag.Lookup("test.run").Value.String() != ""
+	if !asked && !replays(t) {
+		t.Skip("needs the overlay for exact replay, which make simulation adds")
+	}
 }
 
 // TestReplay runs clusters here, after others, and then each alone in a process whose collector interrupts it often.

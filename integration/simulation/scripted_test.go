@@ -37,6 +37,7 @@ type script struct {
 
 // inVariants runs a test several times, each in a bubble and with another seed for Consul's timing.
 func inVariants(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
+	needsOverlay(t)
 	for seed := range uint64(n) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, seed) }) })
 	}

@@ -44,6 +44,7 @@ const clustersPerSeed = 1_000_000
 // TestSimulate runs as many clusters as the faults need. It runs one at a time: two that met at a mutex would not
 // repeat exactly.
 func TestSimulate(t *testing.T) {
+	needsOverlay(t)
 	if *out == "" {
 		*out = filepath.Join(os.TempDir(), "consul-vip-simulation")
 	}
@@ -192,6 +193,7 @@ const stuckAfter = 90 * time.Second
 
 // run runs one cluster with the faults of these numbers. ended is called in its bubble.
 func run(t *testing.T, seed uint64, chosen []int, ended func(*cluster)) (c *cluster) {
+	needsOverlay(t)
 	var running atomic.Pointer[cluster]
 	over := make(chan struct{})
 	defer close(over)
