@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -15,9 +16,10 @@ import (
 // consulVIP is the program of this repository, in its default configuration except for
 // what the fields say.
 type consulVIP struct {
-	hostCheck string // the content of the block; "": the default
-	ipv6      bool   // the addresses are IPv6 ones
-	onOutage  string // "": the default
+	hostCheck string       // the content of the block; "": the default
+	ipv6      bool         // the addresses are IPv6 ones
+	onOutage  string       // "": the default
+	check     serviceCheck // if the scenario has a service; zero: defaultCheck
 }
 
 func (c consulVIP) name() string {
@@ -28,6 +30,10 @@ func (c consulVIP) name() string {
 		return "consul-vip " + c.onOutage
 	case overIPv6:
 		return "consul-vip IPv6"
+	case forIngress:
+		return "consul-vip 200ms"
+	case likeVRRP:
+		return "consul-vip with keepalived's check"
 	}
 	return "consul-vip"
 }
@@ -45,10 +51,7 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	}
 	var settings string
 	if e.scenario.service {
-		if err := os.WriteFile(alive(h), nil, 0o644); err != nil {
-			return lab.Command{}, err
-		}
-		text = fmt.Appendf(text, "check \"service\" {\n  command  = [\"test\", \"-e\", %q]\n  interval = \"100ms\"\n  timeout  = \"90ms\"\n  rise     = 1\n  fall     = 1\n}\n", alive(h))
+		text = append(text, c.checkBlock(e.programs)...)
 		settings = "\n  require = [\"service\"]\n"
 	}
 	if c.onOutage != "" {
@@ -70,6 +73,21 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	command, state := e.provided.AgentCommand(file), filepath.Join(h.Dir, e.id())
 	command.Env = append(command.Env, "RESTART_KILL_SIGNAL=SIGINT", "STATE_DIRECTORY="+state)
 	return command, os.MkdirAll(state, 0o700)
+}
+
+func (c consulVIP) serviceCheck() serviceCheck { return cmp.Or(c.check, defaultCheck) }
+
+// checkBlock returns the check of the web server.
+func (c consulVIP) checkBlock(p programs) string {
+	check := c.serviceCheck()
+	body := fmt.Sprintf("http = %q", checkURL)
+	if check.script {
+		body = `command = ["` + strings.Join(p.checkScript(), `", "`) + `"]`
+	}
+	if check != defaultCheck {
+		body += fmt.Sprintf("\n  interval = %q\n  timeout = %q\n  rise = %d\n  fall = %d", check.interval, check.timeout, check.rise, check.fall)
+	}
+	return fmt.Sprintf("check \"service\" {\n  %s\n}\n", body)
 }
 
 func (consulVIP) serve(b *bench, h *lab.Host, _ int, addrs []netip.Addr) (lab.Command, error) {

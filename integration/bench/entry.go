@@ -27,10 +27,12 @@ type entry struct {
 	addrs   []netip.Addr
 	addr    netip.Addr   // the first, where there are several
 	daemons []*daemon    // in the order of the trial's hosts
+	servers []webServer  // in the same order, if the scenario has a service
 	old     *lab.Process // the owner's, when the failure began
 
 	clients *lab.ClientGroup // of all addresses; nil: does not run
 	wire    *lab.Observer    // nil: does not run
+	visitor *visitor         // nil: does not run
 	result  result
 }
 
@@ -104,6 +106,11 @@ func (e *entry) id() string {
 func (e *entry) start(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, errors.New("not ready in time"))
 	defer cancel()
+	if e.scenario.service {
+		if err := e.startWebServers(ctx); err != nil {
+			return err
+		}
+	}
 	for rank := range e.hosts {
 		if err := e.startDaemon(rank); err != nil {
 			return err
@@ -127,7 +134,21 @@ func (e *entry) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if e.scenario.service {
+		e.visitor = startVisitor(func(ctx context.Context) error { return fetchPage(ctx, e.Client, e.addr) })
+	}
 	return lab.Await(ctx, e.answeredByOwner)
+}
+
+func (e *entry) startWebServers(ctx context.Context) error {
+	for _, h := range e.hosts {
+		server, err := e.programs.startWebServer(ctx, h)
+		if err != nil {
+			return err
+		}
+		e.servers = append(e.servers, server)
+	}
+	return nil
 }
 
 // answeredByOwner returns an error unless the owner answers all clients.
@@ -166,12 +187,18 @@ func (e *entry) end() error {
 	if e.wire != nil {
 		e.wire.Stop()
 	}
-	errs := make([]error, len(e.daemons), len(e.daemons)+1)
+	if e.visitor != nil {
+		e.visitor.stop()
+	}
+	errs := make([]error, len(e.daemons))
 	var ended sync.WaitGroup
 	for i, d := range e.daemons {
 		ended.Go(func() { errs[i] = d.end() })
 	}
 	ended.Wait()
+	for _, server := range e.servers {
+		errs = append(errs, server.Kill())
+	}
 	return errors.Join(append(errs, e.keepLogs(e.id(), e.daemons))...)
 }
 

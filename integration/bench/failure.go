@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"sync"
 	"syscall"
 	"time"
@@ -190,14 +188,6 @@ func destroySession(_ context.Context, t *trial) (undo, error) {
 		}
 		return errors.Join(errs...)
 	})
-}
-
-// alive is the file that shows that the service of a host lives.
-func alive(h *lab.Host) string { return filepath.Join(h.Dir, "alive") }
-
-// killService makes the check of the service fail. No process of the daemon is touched.
-func killService(_ context.Context, t *trial) (undo, error) {
-	return nil, t.fail(func() error { return os.Remove(alive(t.owner)) })
 }
 
 // claim sends a claim of the address by a stranger.

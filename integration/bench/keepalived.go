@@ -23,12 +23,18 @@ func (keepalived) elects() bool      { return true }
 
 func (keepalived) restartSignal() os.Signal { return syscall.SIGTERM }
 
+func (keepalived) serviceCheck() serviceCheck { return vrrpScript }
+
 func (k keepalived) command(e *entry, h *lab.Host, rank int) (lab.Command, error) {
-	return k.daemon(e.bench, h, e.id(), k.config(h, rank, e.number, e.addrs))
+	var script []string
+	if e.scenario.service {
+		script = e.programs.checkScript()
+	}
+	return k.daemon(e.bench, h, e.id(), k.config(h, rank, e.number, e.addrs, script))
 }
 
 func (k keepalived) serve(b *bench, h *lab.Host, rank int, addrs []netip.Addr) (lab.Command, error) {
-	return k.daemon(b, h, "scale", k.config(h, rank, 0, addrs))
+	return k.daemon(b, h, "scale", k.config(h, rank, 0, addrs, nil))
 }
 
 // daemon writes a configuration to a directory of this name, and returns how to run it. Without -G and without
@@ -44,8 +50,8 @@ func (keepalived) daemon(b *bench, h *lab.Host, name, config string) (lab.Comman
 
 // config returns the configuration, as an administrator writes it. An interval of less
 // than a second needs version 3 of the protocol. An advert has room for 255 addresses, so
-// it names only the first.
-func (k keepalived) config(h *lab.Host, rank, number int, addrs []netip.Addr) string {
+// it names only the first. The instance tracks the script, if there is one.
+func (k keepalived) config(h *lab.Host, rank, number int, addrs []netip.Addr, script []string) string {
 	state, version := "BACKUP", 2
 	if rank == 0 {
 		state = "MASTER"
@@ -61,11 +67,16 @@ func (k keepalived) config(h *lab.Host, rank, number int, addrs []netip.Addr) st
 		}
 		excluded += "\t}\n"
 	}
+	var check, tracked string
+	if script != nil {
+		check = fmt.Sprintf("vrrp_script service {\n\tscript %q\n\tuser root\n}\n", strings.Join(script, " "))
+		tracked = "\ttrack_script {\n\t\tservice\n\t}\n"
+	}
 	return fmt.Sprintf(`global_defs {
 	router_id %s
 	vrrp_version %d
 }
-vrrp_instance bench {
+%svrrp_instance bench {
 	state %s
 	interface eth0
 	virtual_router_id %d
@@ -75,7 +86,7 @@ vrrp_instance bench {
 		%s/32 dev eth0
 	}
 %s}
-`, h.Name, version, state, 51+number, []int{150, 100, 50}[min(rank, 2)], k.advert.Seconds(), addrs[0], excluded)
+`, h.Name, version, check, state, 51+number, []int{150, 100, 50}[min(rank, 2)], k.advert.Seconds(), addrs[0], excluded+tracked)
 }
 
 // ready looks for the state in the log.

@@ -110,6 +110,7 @@ func run(ctx context.Context, o options) (err error) {
 // findings are all that a run has measured.
 type findings struct {
 	failures results
+	service  results
 	rest     scaleResults
 	packets  packetCosts
 	fleets   fleetResults
@@ -119,7 +120,7 @@ type findings struct {
 
 // failed counts the repetitions that could not be measured.
 func (f findings) failed() int {
-	return f.failures.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed
+	return f.failures.failed() + f.service.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed
 }
 
 // measure measures all that the command line names. It goes on after an error.
@@ -131,6 +132,7 @@ func (b *bench) measure(ctx context.Context) findings {
 	}
 	return findings{
 		failures: b.measureFailures(ctx), // first, so that the limit spares the README's figures
+		service:  b.measureService(ctx),
 		rest:     b.measureRest(ctx),
 		packets:  b.measurePackets(ctx),
 		fleets:   b.measureFleets(ctx),

@@ -35,6 +35,8 @@ var (
 	keeping     = consulVIP{onOutage: "keep"}
 	failingOver = consulVIP{onOutage: "failover"}
 	overIPv6    = consulVIP{ipv6: true}
+	forIngress  = consulVIP{check: ingressCheck}
+	likeVRRP    = consulVIP{check: vrrpScript}
 
 	defaultVRRP = keepalived{advert: time.Second}
 	matchedVRRP = keepalived{advert: 60 * time.Millisecond} // notices a dead host as soon as standard does
@@ -42,4 +44,4 @@ var (
 )
 
 // peers are all of them, in the order of the tables.
-var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}
+var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, forIngress, likeVRRP, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}

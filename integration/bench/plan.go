@@ -72,7 +72,7 @@ func (o options) plan() (alone, slow []item) {
 func (o options) measured() map[peer]bool {
 	found := make(map[peer]bool)
 	alone, slow := o.plan()
-	for _, i := range append(alone, slow...) {
+	for _, i := range slices.Concat(alone, slow, o.servicePlan()) {
 		for _, p := range slices.Concat(i.trials...) {
 			found[p] = true
 		}
@@ -94,8 +94,14 @@ func (o options) measured() map[peer]bool {
 	return found
 }
 
-// measureFailures runs the plan. The slow items come first, because most are the only run of their cells.
+// measureFailures runs the plan.
 func (b *bench) measureFailures(ctx context.Context) results {
+	alone, slow := b.plan()
+	return b.runItems(ctx, alone, slow)
+}
+
+// runItems runs the slow items side by side, and then the others. The slow ones come first, because most are the only run of their cells.
+func (b *bench) runItems(ctx context.Context, alone, slow []item) results {
 	var (
 		mu      sync.Mutex // guards all
 		all     = make(results)
@@ -108,7 +114,6 @@ func (b *bench) measureFailures(ctx context.Context) results {
 		defer mu.Unlock()
 		all[k] = append(all[k], r)
 	}
-	alone, slow := b.plan()
 	for _, i := range slow {
 		labs <- struct{}{}
 		running.Go(func() {

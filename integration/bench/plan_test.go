@@ -60,6 +60,7 @@ func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
 	defer cancel()
 	found := (&bench{options: everything}).measure(ctx)
 	want := len(everything.fleetPlan()) + len(everything.scalePlan()) + 3*len(everything.restPlan()) + 2 // the packets and the pool
+	want += len(serviceScenarios) * len(servicePeers) * everything.n
 	for _, n := range planned(everything) {
 		want += n
 	}

@@ -19,6 +19,8 @@ import (
 type programs struct {
 	keepalived string
 	arping     string
+	nginx      string
+	curl       string
 }
 
 // findPrograms looks for the programs. The error says how to install those that are
@@ -32,6 +34,8 @@ func findPrograms() (programs, error) {
 	}{
 		{&p.keepalived, "keepalived", "keepalived"},
 		{&p.arping, "arping", "iputils-arping"},
+		{&p.nginx, "nginx", "nginx-light"},
+		{&p.curl, "curl", "curl"},
 	} {
 		*need.path = find(need.name)
 		if *need.path == "" {
@@ -39,7 +43,7 @@ func findPrograms() (programs, error) {
 		}
 	}
 	if missing != nil {
-		return p, fmt.Errorf("programs to compare with are missing; on Debian: sudo apt-get install --no-install-recommends %s", strings.Join(missing, " "))
+		return p, fmt.Errorf("programs for the benchmark are missing; on Debian: sudo apt-get install --no-install-recommends %s", strings.Join(missing, " "))
 	}
 	return p, nil
 }

@@ -71,7 +71,7 @@ type scenario struct {
 	many bool
 	// group: there is a group of ten addresses.
 	group bool
-	// service: an address requires a check of a service.
+	// service: each host has a web server, which the peer checks, and the gap is that of a visitor.
 	service bool
 
 	// cause makes the failure happen.
@@ -180,11 +180,6 @@ var scenarios = []scenario{
 	{
 		// The owner's session is destroyed through Consul's API.
 		name: "session destroyed", watch: shortWatch, mayStay: true, cause: destroySession,
-		lineups: []lineup{some(standard)},
-	},
-	{
-		// A required check fails. It runs every 100 ms with rise and fall of 1.
-		name: "service dies", watch: shortWatch, service: true, cause: killService,
 		lineups: []lineup{some(standard)},
 	},
 	{name: "group of 10, planned stop", watch: shortWatch, group: true, cause: stop, lineups: []lineup{some(standard)}},

@@ -10,9 +10,10 @@ import (
 
 func TestSectionsLimitThePlan(t *testing.T) {
 	o := everything
-	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,host,fleet,scale,pool`)
+	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,service,host,fleet,scale,pool`)
 	require.NoError(t, o.sections.Set("host"))
 	require.Empty(t, planned(o))
+	require.Empty(t, o.servicePlan())
 	require.Empty(t, o.fleetPlan())
 	require.Empty(t, o.scalePlan())
 	require.False(t, o.measuresPools())

@@ -65,11 +65,11 @@ func TestOthers(t *testing.T) {
 	require.Equal(t, `| failure | program | time without an answer |
 | --- | --- | --- |
 | power loss | consul-vip 5ms | 25 (1) |
-| service dies | consul-vip | 1.0 (1) |
+| session destroyed | consul-vip | 1.0 (1) |
 `, results{
-		{"consul-vip", powerLoss}:      gaps(220), // in a comparison
-		{"consul-vip 5ms", powerLoss}:  gaps(25),
-		{"consul-vip", "service dies"}: gaps(1),
+		{"consul-vip", powerLoss}:           gaps(220), // in a comparison
+		{"consul-vip 5ms", powerLoss}:       gaps(25),
+		{"consul-vip", "session destroyed"}: gaps(1),
 	}.others())
 	require.Empty(t, results{}.others())
 }

@@ -91,6 +91,11 @@ func (e *entry) collect(ctx context.Context) (r result, err error) {
 		r.add(c.Report(), unanswered[i], e.previous(), e.at)
 	}
 	e.clients = nil
+	if e.visitor != nil { // the pings tell only where the address has gone
+		gaps, open := e.visitor.stop()
+		gap := longestAfter(gaps, e.at)
+		r.gap, r.lost, r.open = gap.Length(), gap.Lost, open && gap == gaps[len(gaps)-1]
+	}
 	r.double = time.Duration(doublesAfter(e.wire.Doubles(), e.at)) * e.scenario.observeInterval()
 	loser := r.loser(e.scenario)
 	if i := slices.IndexFunc(e.hosts, func(h *lab.Host) bool { return h.Name == loser }); i >= 0 {
