@@ -128,12 +128,11 @@ func (rs fleetResults) section() string {
 		}
 		return "failed"
 	})
-	return below(fleetSection.heading()+fmt.Sprintf(fleetText, fleetIdle/time.Second), table)
+	return below(fleetSection.heading()+fleetText, table)
 }
 
 const fleetText = `
-Each row is one run with one address, and a Consul agent on each host. The figures at rest are sums over all hosts for %d s:
-what they receive on Consul's network, and the ARP frames and pings that they send. keepalived's rows show what Consul needs
-alone, and do not count the adverts. The frames of a power loss are those of the busiest port.
+Each row is one run with one address. The figures at rest are sums over all hosts, without keepalived's adverts. The
+frames of a power loss are those of the busiest port.
 
 `

@@ -143,17 +143,12 @@ func (c packetCosts) part() string {
 	case len(c.cases) == 0:
 		return ""
 	}
-	text := fmt.Sprintf(packetsText, c.microseconds(ipv4), c.microseconds(ipv6), packetBurst, packetRounds)
+	text := fmt.Sprintf(packetsText, c.microseconds(ipv4), c.microseconds(ipv6))
 	return part(title, text, grid(c.cases, families, c.cell))
 }
 
-const packetsText = `The table shows how much longer, in percent, a small UDP packet takes to a host with an agent than to a host without one.
-The time runs from the sender's system call to the receiving socket; without an agent it is %.1f µs for IPv4 and %.1f µs
-for IPv6. The agents have one address of each family, and the figures are of the host that pays most.
-
-A client sends %d packets to each of four hosts in random order, %d times in a run. A run's figure is the median ratio
-of the times, divided by the same ratio just before the agents started. The last row shows the error of the method, which
-cannot see a cost that all hosts of the machine share.
+const packetsText = `A small UDP packet takes %.1f µs to a host without an agent, or %.1f µs with IPv6. The table shows what an agent adds, in
+percent. The last row is the error of the method.
 
 `
 

@@ -141,12 +141,12 @@ func (c poolCosts) section() string {
 	if len(c.blocks) == 0 {
 		return ""
 	}
-	return poolSection.heading() + fmt.Sprintf(poolsText, poolServices, poolIdle/time.Second,
+	return poolSection.heading() + fmt.Sprintf(poolsText, poolServices,
 		c.blocks[0], c.pool[0], c.blocks[1], c.pool[1], spread(c.waits, ms), len(c.waits))
 }
 
 const poolsText = `
-One host has %d services, each with a tag and a check, and owns their addresses. The CPU is measured once, for %d s at rest.
+One host has %d services, and owns their addresses.
 
 | CPU, %% | in vip blocks | from a pool |
 | --- | --- | --- |

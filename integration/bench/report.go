@@ -30,9 +30,8 @@ func (rs results) section() string {
 	for _, c := range comparisons {
 		text += part(c.title, c.text, rs.table(c))
 	}
-	return text + part("Other cases", "", rs.others()) + rs.reaction() +
-		part("Frames a second", framesText, rs.framesTable()) +
-		part("How the failures are measured", "", fmt.Sprintf(methodText, longWatch/time.Second))
+	return text + part("Other cases", othersText, rs.others()) + rs.reaction() +
+		part("Frames a second", framesText, rs.framesTable())
 }
 
 // part returns a part of a section, or "" if its figures were not measured.

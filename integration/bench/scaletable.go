@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
 // figure is something that is measured of a cluster.
@@ -110,36 +109,25 @@ func (rs scaleResults) section() string {
 	moving := slices.DeleteFunc(slices.Clone(scaleCases), func(c scaleCase) bool { return !c.moves() })
 	times := grid([]figure{allUp, share, stopped, stoppedGap, died, reloaded}, moving,
 		func(f figure, c scaleCase) string { return rs.cell(c, f) })
-	return scaleSection.heading() + scaleText +
+	return scaleSection.heading() +
 		part("Memory and CPU at rest", idleText, grid(scaleCases, idleStep.figures, rs.cell)) +
-		part("Start, takeover and reload", fmt.Sprintf(movesText, calmTime/time.Second, scaleSample), times)
+		part("Start, takeover and reload", movesText, times)
 }
 
 // restPart returns the part of the page with one address.
 func (rs scaleResults) restPart() string {
-	text := fmt.Sprintf(restText, scaleIdle/time.Second, restTime/time.Second)
-	return part("One address at rest", text, grid(restCases, idleStep.figures, rs.cell))
+	return part("One address at rest", restText, grid(restCases, idleStep.figures, rs.cell))
 }
 
-const restText = `Three hosts are also Consul's servers. The figures are of the host that needs most, summed over the program's processes.
-The CPU, in percent of one core, and the wake-ups (voluntary context switches) are measured for %d s, from %d s after the
-address is up; the memory is measured then. All programs run at the same time, each in its own cluster. keepalived does
-not use Consul, so its rows show what Consul needs alone. With adverts every 60 ms it notices a dead host as soon as
-consul-vip does.
+const restText = `The figures are of the host that needs most, and the CPU is in percent of one core. keepalived's rows show what Consul
+needs alone. With adverts every 60 ms, keepalived notices a dead host as soon as consul-vip does.
 
 `
 
-const scaleText = `
-Three hosts are also Consul's servers, and share the machine with the clients. Each run has a new cluster.
-`
-
-const idleText = `The method is that for [one address](#one-address-at-rest), but the programs run one after the other. consul-vip spreads
-the addresses over the hosts. keepalived has them all in one VRRP instance on one host.
+const idleText = `consul-vip spreads the addresses over three hosts. keepalived has them all in one VRRP instance on one host.
 
 `
 
-const movesText = `The host that fails is not Consul's leader. The stop comes %d s after all addresses are up, and clients query %d of
-the host's addresses every 10 ms. The agents, Consul and the clients then keep all processors busy. So the longest gap is
-mostly a wait for a processor, and can differ tenfold between runs.
+const movesText = `The longest gap is mostly a wait for one of the lab's processors, and can differ tenfold between runs.
 
 `

@@ -65,7 +65,7 @@ func TestOthers(t *testing.T) {
 	require.Equal(t, `| failure | program | time without an answer |
 | --- | --- | --- |
 | power loss | consul-vip 5ms | 25 (1) |
-| session destroyed | consul-vip | 1.0 (1) |
+| session destroyed | consul-vip | 1.0, moves (1) |
 `, results{
 		{"consul-vip", powerLoss}:           gaps(220), // in a comparison
 		{"consul-vip 5ms", powerLoss}:       gaps(25),
@@ -85,8 +85,8 @@ func TestDoubles(t *testing.T) {
 	require.Contains(t, got, "consul-vip had two owners in 1 of 4 runs.")
 }
 
-// TestWholePage fills every cell of the plan. The other programs always have two owners.
-func TestWholePage(t *testing.T) {
+// allFindings fills every cell of the plan. The other programs always have two owners.
+func allFindings() findings {
 	found := findings{failures: results{}, pools: poolCosts{blocks: []float64{3, 1}, pool: []float64{4, 1}, waits: []time.Duration{time.Second}}}
 	for k, n := range planned(everything) {
 		for i := range n {
@@ -96,6 +96,13 @@ func TestWholePage(t *testing.T) {
 				r.double, r.leftOn, r.frames = d, "h1", nil
 			}
 			found.failures[k] = append(found.failures[k], r)
+		}
+	}
+	found.service = results{}
+	for _, i := range everything.servicePlan() {
+		for _, together := range i.trials {
+			k := key{together[0].name(), i.scenario.name}
+			found.service[k] = append(found.service[k], gaps(500)...)
 		}
 	}
 	for i, r := range append(everything.restPlan(), everything.scalePlan()...) {
@@ -112,6 +119,11 @@ func TestWholePage(t *testing.T) {
 	runs := packetRuns{ipv4: {{ratios: []float64{1}}}, ipv6: {{ratios: []float64{1}}}}
 	cases := map[packetCase]packetRuns{{standard}: runs, {}: runs}
 	found.packets = packetCosts{cases: everything.packetPlan(), baselines: cases, runs: cases}
+	return found
+}
+
+func TestWholePage(t *testing.T) {
+	found := allFindings()
 	page := report(machine{consulVIP: "consul-vip 1.2.3"}, everything, found)
 	require.Zero(t, found.failed())
 	require.Contains(t, page, "| consul-vip | consul-vip 1.2.3 |")
@@ -119,8 +131,9 @@ func TestWholePage(t *testing.T) {
 	require.Contains(t, page, "unbound the address in 2000 / 3000 ms")
 	require.Contains(t, page, "\n## Thousands of addresses\n", "other pages link to it")
 	require.Contains(t, page, "| consul-vip failover, 30 hosts | 1 | 2 | 3 | 30 |")
+	require.Contains(t, page, "| service hangs | 500 (5) | 500 (5) | 500 (5) | 500 (5) |")
 	require.LessOrEqual(t, strings.Count(page, "| "+notMeasured), 1, "the plan fills the tables")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 2650)
+	require.Less(t, len(strings.Fields(page)), 2200)
 }
