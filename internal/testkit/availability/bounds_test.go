@@ -28,7 +28,7 @@ var defaults = func() Settings {
 	return Settings{
 		SessionTTL: cfg.Consul.SessionTTL, CheckTTL: cfg.Consul.CheckTTL, DeadMan: v.DeadMan, Members: 3, Proofs: 1, Announced: 1,
 		HostCheck: time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval,
-		Check:     time.Duration(check.Fall)*max(check.Interval, check.Timeout) + check.Timeout,
+		Check:     CheckTime(check.Fall, check.Interval, check.Timeout),
 	}
 }()
 
