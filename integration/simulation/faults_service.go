@@ -3,6 +3,7 @@ package simulation
 import (
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
