@@ -61,8 +61,6 @@ func TestRun(t *testing.T) {
 		"drain a folder":         {[]string{"drain", "-node=h1/"}, exitUsage, "", `"h1/" is not a node name`},
 		"drain two nodes":        {[]string{"drain", "-node=h1", "-node=h2", "-http-addr=127.0.0.1:1"}, exitUsage, "", "takes one node"},
 		"undrain two nodes":      {[]string{"undrain", "-node=h1", "-node=h2", "-http-addr=127.0.0.1:1"}, exitUsage, "", "takes one node"},
-		"history of two nodes":   {[]string{"history", "-node=h1", "-node=h2", "-http-addr=127.0.0.1:1"}, exitUsage, "", "takes one node"},
-		"move to two nodes":      {[]string{"move", "10.0.0.1", "-to=h1", "-to=h2", "-http-addr=127.0.0.1:1"}, exitUsage, "", "takes one node"},
 		"undrain an address":     {[]string{"undrain", "10.0.0.1"}, exitUsage, "", "takes no arguments"},
 	}
 	for name, test := range tests {

@@ -119,7 +119,7 @@ type paths []string
 func (p *paths) String() string     { return strings.Join(*p, " ") }
 func (p *paths) Set(s string) error { *p = append(*p, s); return nil }
 
-// oneNode is the value of a flag that names a node. With a plain string, a repeated flag would silently drop the first node.
+// oneNode is the value of drain's -node. With a plain string, a repeated flag would drain only the last node, and succeed.
 type oneNode string
 
 func (n *oneNode) String() string { return string(*n) }

@@ -71,7 +71,7 @@ type historyFlags struct {
 
 func (c *historyCommand) flags(out io.Writer) *historyFlags {
 	f := &historyFlags{operatorFlags: newOperatorFlags("history", out).withJSON()}
-	f.Var((*oneNode)(&f.node), "node", "only events in which this `node` lost or got an address")
+	f.StringVar(&f.node, "node", "", "only events in which this `node` lost or got an address")
 	f.Var(&f.since, "since", "only events after this `time`, such as 12h, 3d or 2026-11-22T05:00")
 	f.BoolVar(&f.follow, "follow", false, "keep running and show new events")
 	return f

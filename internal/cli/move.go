@@ -49,7 +49,7 @@ type moveFlags struct {
 
 func (c *moveCommand) flags(out io.Writer) *moveFlags {
 	f := &moveFlags{operatorFlags: newOperatorFlags("move", out).withJSON()}
-	f.Var((*oneNode)(&f.to), "to", "`node` to move the address to")
+	f.StringVar(&f.to, "to", "", "`node` to move the address to")
 	f.BoolVar(&f.pin, "pin", true, "pin the address to the node; -pin=false leaves failover on")
 	return f
 }
