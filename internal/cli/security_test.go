@@ -70,6 +70,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"internal/cli/stdin.go",
 		"internal/report/status/socket.go",
 		"internal/system/command/command.go",
+		"internal/system/command/reap.go",
 		"internal/system/daemon/holders.go",
 		"internal/system/daemon/stop.go",
 		"internal/system/nomad/task.go",
