@@ -13,7 +13,7 @@ import (
 )
 
 // TestPackage installs the package on two hosts, upgrades it and removes it. The address stays in the upgrade,
-// and is handed over in the removal.
+// and is handed over in the removal. Consul's unit works with the package and after it.
 func TestPackage(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
@@ -25,6 +25,8 @@ func installsAndRemoves(t *testing.T) {
 	s := scene.New(t)
 	b1, b2 := bootDebian(s, s.Servers[0], debs), bootDebian(s, s.Servers[1], debs)
 
+	write(b1, "/etc/systemd/system/consul.service", idleConsulUnit)
+	b1.Does("systemctl", "start", "consul")
 	dpkg(b1, "--install", "/consul-vip.deb")
 	s.Equal("enabled", strings.TrimSpace(b1.Does("systemctl", "is-enabled", scene.Unit)))
 	s.Holds(shows(b1, "ActiveState", "inactive"))
@@ -37,6 +39,8 @@ func installsAndRemoves(t *testing.T) {
 	s.Await(s.Store.MemberOn(b2.Host))
 
 	old := b1.MainPID()
+	s.Regexp(`argv\[]=/usr/bin/consul-vip stop .* code=exited ; status=0`, stopsAndStartsConsul(b1))
+	s.Equal("nobody\n", b1.Does("sh", "-c", "stat -c %U /tmp/linker.* | sort -u"), "the users whose programs obey Consul's variables")
 	writeEtc(b1, `vip "nowhere" {}`)
 	dpkg(b1, "--install", "/consul-vip.deb") // whose agent would not start
 	s.Owns(b1.Host)
@@ -51,8 +55,20 @@ func installsAndRemoves(t *testing.T) {
 	dpkg(b1, "--remove", "consul-vip")
 	s.Await(s.OwnedBy(b2.Host))
 	s.Await(b1.Logs("lock transferred"))
+	s.NotContains(stopsAndStartsConsul(b1), "consul-vip")
 	dpkg(b1, "--purge", "consul-vip")
 	s.Empty(b1.Does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
+}
+
+// idleConsulUnit takes the package's drop-in; the lab runs the real Consul. The dynamic linker leaves a file for each program
+// that would also obey an LD_PRELOAD from Consul's user.
+const idleConsulUnit = "[Service]\nUser=nobody\nExecStart=/bin/sleep infinity\n" +
+	"Environment=PATH=/none LD_DEBUG=files LD_DEBUG_OUTPUT=/tmp/linker\n"
+
+// stopsAndStartsConsul returns what the unit has run in its stop.
+func stopsAndStartsConsul(b *scene.System) string {
+	b.Scene.T.Helper()
+	return b.Does("sh", "-ec", "systemctl stop consul; systemctl show --property=ExecStop consul; systemctl start consul; systemctl is-active consul")
 }
 
 // TestPackageOverARelease installs the package over that of the last release on the owner, and then on the
