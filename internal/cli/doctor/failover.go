@@ -43,7 +43,8 @@ func (f *Facts) noFailover(v config.VIP) error {
 	return f.Keys.NoFailover(v.Addr().String())
 }
 
-// unwitnessed returns the addresses on whose links no witness is left when the owner has died.
+// unwitnessed returns the addresses on whose links no witness is left when the owner has died. Unlike the host check, a
+// takeover without Consul asks only the witnesses of the address's own family.
 func (f *Facts) unwitnessed() map[netip.Addr]bool {
 	if f.Keys == nil || f.Keys.Filtered {
 		return nil
@@ -51,7 +52,7 @@ func (f *Facts) unwitnessed() map[netip.Addr]bool {
 	found := map[netip.Addr]bool{}
 	for _, l := range f.Links {
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-			if w := f.witnessesOn(l, f.checkedBy(l, family)); w.Gateway.Addr.IsValid() || len(w.Named) > 0 || len(w.Others) > 1 {
+			if w := f.witnessesOn(l, family); w.Gateway.Addr.IsValid() || len(w.Named) > 0 || len(w.Others) > 1 {
 				continue
 			}
 			for _, addr := range l.floating(func(addr netip.Addr) bool { return announcer.Of(addr) == family }) {
@@ -88,7 +89,7 @@ func failover(f *Facts) (findings []Finding) {
 	unwitnessed := f.unwitnessed()
 	if addrs := filter(all, func(addr netip.Addr) bool { return unwitnessed[addr] }); len(addrs) > 0 {
 		findings = append(findings, Finding{
-			Status: Warning, Found: fmt.Sprintf("the members cannot take %s over without Consul: the link has no witness", list(addrs)),
+			Status: Warning, Found: fmt.Sprintf("the members cannot take %s over without Consul: the link has no witness of that IP version", list(addrs)),
 			Cost: "if the owner's host dies while Consul does not answer, no host takes over",
 			Fix:  "name a machine on that link in host_check { witnesses }, or start a third member",
 		})

@@ -50,14 +50,15 @@ func crowded(members, contenders int) func(*Facts) {
 
 func TestFailover(t *testing.T) {
 	expect(t, "failover", map[string]situation{
-		"all agree":     {failsOver([]string{vip4}), OK, "without Consul"},
-		"no witness":    {withoutWitness, Warning, "cannot take " + vip4 + " over without Consul"},
-		"an old member": {failsOver(nil), Warning, "acts as keep for " + vip4 + ": h2 runs an older version"},
-		"another mode":  {failsOver([]string{}), Warning, "h2 has another on_outage"},
-		"the cap":       {capped, Warning, "sets max_arp_rate"},
-		"the limits":    {crowded(250, 64), OK, "without Consul"},
-		"65 contenders": {crowded(65, 65), Warning, "65 hosts may serve the address, and the tested limit is 64"},
-		"251 members":   {crowded(251, 3), Warning, "251 members, and the tested limit is 250"},
+		"all agree":            {failsOver([]string{vip4}), OK, "without Consul"},
+		"no witness":           {withoutWitness, Warning, "cannot take " + vip4 + " over without Consul"},
+		"only an IPv4 witness": {func(f *Facts) { f.serve(vip6 + "/128"); failsOver(nil)(f) }, Warning, "no witness of that IP version"},
+		"an old member":        {failsOver(nil), Warning, "acts as keep for " + vip4 + ": h2 runs an older version"},
+		"another mode":         {failsOver([]string{}), Warning, "h2 has another on_outage"},
+		"the cap":              {capped, Warning, "sets max_arp_rate"},
+		"the limits":           {crowded(250, 64), OK, "without Consul"},
+		"65 contenders":        {crowded(65, 65), Warning, "65 hosts may serve the address, and the tested limit is 64"},
+		"251 members":          {crowded(251, 3), Warning, "251 members, and the tested limit is 250"},
 		"the cause": {func(f *Facts) {
 			failsOver([]string{vip4})(f)
 			f.Config.VIPs[0].FailoverOnOutage = false
