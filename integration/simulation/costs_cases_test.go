@@ -37,6 +37,8 @@ func (c costCase) pointless() bool {
 	switch {
 	case c.site.name == "only-remote-standby":
 		return c.event.name != "host-returns"
+	case c.event.name == "leader-dies": // the owner lives, so the segment plays no part
+		return c.site.name != "plain" && c.site.name != "group"
 	case c.onOutage == "failover":
 		return c.site.maxARPRate > 0 // it acts as "keep"
 	}
@@ -52,14 +54,26 @@ type ordinaryEvent struct {
 
 func (e ordinaryEvent) boots() bool { return strings.HasPrefix(e.name, "boot-") }
 
+// usualElection is how long Consul has no leader. With its default timing, a server waits for 5 to 10 s before it stands for election.
+const usualElection = 7 * sec
+
 var ordinaryEvents = []ordinaryEvent{
 	{"nothing", 20 * sec, func(script, *host) {}},
 	{"stop", 10 * sec, func(s script, h *host) { forLong(terminate)(s.cluster, s.on(h)) }},
 	{"move", 10 * sec, func(s script, h *host) { go s.written(s.keys.Pin(s.addr.String()), s.livingStandby(h).name) }},
 	{"kill", 20 * sec, func(s script, h *host) { forLong(kill)(s.cluster, s.on(h)) }},
 	{"restart", 10 * sec, func(s script, h *host) { restart(s.cluster, s.on(h)) }},
-	{"failed-check", 10 * sec, func(_ script, h *host) { h.killService(web.Service) }},
+	{"failed-check", 10 * sec, func(s script, h *host) {
+		// The service dies midway between two checks. A phase that varies would hide a slower handover.
+		time.Sleep(web.Interval*3/2 - s.log.elapsed()%web.Interval)
+		h.killService(web.Service)
+	}},
 	{"power-loss", 20 * sec, func(s script, h *host) { s.powerOff(h) }},
+	{"leader-dies", 20 * sec, func(s script, _ *host) { s.consul.KillLeader(usualElection) }},
+	{"power-loss-of-leader", 20 * sec, func(s script, h *host) {
+		s.consul.KillLeader(usualElection)
+		s.powerOff(h)
+	}},
 	{"consul-agent-dies", 45 * sec, func(_ script, h *host) { h.consul.Kill() }},
 	{"death-in-outage", 15 * sec, func(s script, h *host) {
 		s.consul.StopServers(time.Hour)
@@ -97,6 +111,7 @@ type site struct {
 	name                 string
 	moreHosts, moreAddrs int
 	maxARPRate           int
+	group                string       // of all addresses
 	ipv6, virtual        bool         // virtual: the host check for virtual machines
 	build, past          func(script) // change the cluster before its start, and after it
 }
@@ -106,6 +121,7 @@ var sites = []site{
 	{name: "two-hosts", moreHosts: -1},
 	{name: "six-hosts", moreHosts: 3},
 	{name: "20-addresses", moreAddrs: 19},
+	{name: "group", moreAddrs: 2, group: "web"},
 	{name: "ipv6", ipv6: true},
 	{name: "no-gateway", build: withoutGateway},
 	{name: "pings-dropped", build: func(s script) {
@@ -151,6 +167,7 @@ func (at site) config(onOutage string) config.Config {
 	cfg := shippedConfig()
 	v := cfg.VIPs[0]
 	v.KeepOnOutage, v.FailoverOnOutage = onOutage != "release", onOutage == "failover"
+	v.Group = at.group
 	if at.virtual {
 		v.HostCheck = config.HostCheck{Interval: 50 * ms, Misses: 20}
 	}

@@ -14,7 +14,7 @@ const costsFile = "costs.txt"
 
 // The columns of the table.
 const (
-	downMillis  = iota // the longest time in which no host had an address
+	downMillis  = iota // the longest time in which an address had no host, or one with a dead service
 	movedMillis        // from the event to the last move
 	arpFrames          // ARP and ND, from all stations
 	pingFrames
@@ -36,12 +36,16 @@ func (c cost) cells() (cells []any) {
 	return cells
 }
 
-// slack is by how much a column may grow, beyond half of its old value. Moves and exits may not grow.
-var slack = cost{downMillis: 50, movedMillis: 3000, arpFrames: 50, pingFrames: 500}
+// A column may grow by a percentage of its old value, plus its slack. Moves and exits may not grow.
+// Virtual time has no noise, so a gap needs only room for rounding.
+var (
+	slackPercent = cost{movedMillis: 50, arpFrames: 50, pingFrames: 50}
+	slack        = cost{downMillis: 2, movedMillis: 3000, arpFrames: 50, pingFrames: 500}
+)
 
 func (c cost) exceeds(old cost) bool {
 	for i := range c {
-		if c[i] > old[i]+old[i]/2+slack[i] || slack[i] == 0 && c[i] > old[i] {
+		if c[i] > old[i]+old[i]*slackPercent[i]/100+slack[i] {
 			return true
 		}
 	}
@@ -104,7 +108,10 @@ func TestSpreadOfCosts(t *testing.T) {
 		runs        []cost
 		worse, fits bool
 	}{
-		"noise":              {row: cost{downMillis: 5}, runs: []cost{{downMillis: 20}}, fits: true},
+		"noise":              {row: cost{downMillis: 5}, runs: []cost{{downMillis: 7}}, fits: true},
+		"a slower handover":  {runs: []cost{{downMillis: 45}}, worse: true},
+		"a slower takeover":  {row: cost{downMillis: 225}, runs: []cost{{downMillis: 250}, {downMillis: 270}}, worse: true},
+		"a slower check":     {row: cost{downMillis: 1505}, runs: []cost{{downMillis: 1550}}, worse: true},
 		"a longer gap":       {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 510}}, worse: true},
 		"a shorter gap":      {row: cost{downMillis: 500}, runs: []cost{{downMillis: 5}}},
 		"a jump":             {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 5}}, fits: true},

@@ -2,6 +2,8 @@ package simulation
 
 import (
 	"flag"
+	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,8 +14,13 @@ import (
 
 var costsMode = flag.String("costs", "", "`check` or write the table of costs")
 
-// costRuns is how often a case runs before its row counts as changed.
-const costRuns = 5
+const (
+	// costRuns is how often a case runs before its row is rewritten.
+	costRuns = 5
+	// alarmRuns is how often it runs before the check fails. By chance alone, five runs are all worse than five others
+	// once in 252 times, and dozens of rows vary by more than their slack. For 15 runs it is once in 15,504.
+	alarmRuns = 15
+)
 
 // TestCosts measures what ordinary events cost. Some rows jump between two values, so a median would raise false alarms.
 // Instead the table has the worst of several runs, and a row has got worse if even the best run exceeds it.
@@ -30,14 +37,14 @@ func TestCosts(t *testing.T) {
 		t.Run(c.String(), func(t *testing.T) {
 			old, known := table[c.String()]
 			if *costsMode == "check" {
-				if s := c.sample(t, func(s spread) bool { return !s.best.exceeds(old) }); s.best.exceeds(old) {
+				if s := c.sample(t, alarmRuns, func(s spread) bool { return !s.best.exceeds(old) }); s.best.exceeds(old) {
 					t.Errorf("it costs at least %v, and did cost at most %v; if that is intended, run make costs", s.best, old)
 				}
 				return
 			}
 			// A row that still fits stays, so that the diff shows only real changes, and small ones cannot add up unseen.
 			fits := func(s spread) bool { return known && s.fits(old) }
-			if s := c.sample(t, fits); !fits(s) {
+			if s := c.sample(t, costRuns, fits); !fits(s) {
 				table[c.String()] = s.worst
 			}
 		})
@@ -47,9 +54,9 @@ func TestCosts(t *testing.T) {
 	}
 }
 
-// sample measures a case costRuns times, or until that is enough.
-func (c costCase) sample(t *testing.T, enough func(spread) bool) (s spread) {
-	for n := range uint64(costRuns) {
+// sample measures a case so many times, or until that is enough.
+func (c costCase) sample(t *testing.T, runs uint64, enough func(spread) bool) (s spread) {
+	for n := range runs {
 		var measured cost
 		synctest.Test(t, func(t *testing.T) { measured = c.measure(t, *seed+n) })
 		t.Logf("seed %d: %v", *seed+n, measured)
@@ -85,6 +92,9 @@ func (c costCase) measure(t *testing.T, seed uint64) cost {
 	require.True(t, s.owner() != nil, "the address has no owner")
 	e.begin(s, s.owner())
 	measured := s.costOfNext(e.watched)
+	if e.name == "failed-check" { // the old owner's kernel answers until the move, but no client is served
+		measured[downMillis] = max(measured[downMillis], measured[movedMillis])
+	}
 	if e.boots() { // chance decides whether the last owner gets an address again
 		measured[moveCount] = max(measured[moveCount], len(s.addrs))
 		measured[movedMillis] = max(measured[movedMillis], measured[downMillis])
@@ -96,7 +106,22 @@ func (c costCase) measure(t *testing.T, seed uint64) cost {
 	return measured
 }
 
-// costOfNext lets some time pass, and returns its costs.
+// lacksService reports whether no host answers for an address, or one whose service is dead.
+func (s script) lacksService(addr netip.Addr) bool {
+	h := s.ownerOf(addr)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return h == nil || h.failure(web.Service) != ""
+}
+
+// awaitService waits until all addresses lead to a living service.
+func (s script) awaitService() {
+	for began := time.Now(); slices.ContainsFunc(s.addrs, s.lacksService); time.Sleep(100 * ms) {
+		require.Less(s.t, time.Since(began), 2*time.Minute, "an address stays down")
+	}
+}
+
+// costOfNext lets some time pass, and more while an address is down. It returns the costs.
 func (s script) costOfNext(d time.Duration) (c cost) {
 	began, before, client := s.log.elapsed(), s.moves(), s.net.client
 	s.locked(func() {
@@ -117,6 +142,7 @@ func (s script) costOfNext(d time.Duration) (c cost) {
 		return false
 	})
 	time.Sleep(d)
+	s.awaitService()
 	frames.stop()
 	for i, addr := range s.addrs {
 		c[downMillis] = max(c[downMillis], int(gaps[i]()/ms))
