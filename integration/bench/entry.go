@@ -81,8 +81,11 @@ func addr6(group, number byte) netip.Addr {
 
 // clientInterval is the time between two requests of a client.
 func (s scenario) clientInterval() time.Duration {
-	if s.many {
+	switch {
+	case s.many:
 		return manyClientInterval
+	case s.service:
+		return visitInterval
 	}
 	return lab.ClientInterval
 }
