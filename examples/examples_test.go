@@ -35,12 +35,12 @@ func TestConfigurations(t *testing.T) {
 		if strings.HasSuffix(file, "-policy.hcl") {
 			continue
 		}
-		t.Run(file, func(t *testing.T) { load(t, file) })
+		t.Run(file, func(t *testing.T) { require.Empty(t, load(t, file).Warnings) })
 	}
 }
 
 // full.hcl has every key with its default, so it equals minimal.hcl but for the hook, for the
-// check, which nothing requires, for the http block, the group and the pool.
+// check, for the http block, the group and the pool.
 func TestFullIsTheDefaults(t *testing.T) {
 	full := load(t, "full.hcl")
 	require.Equal(t, []config.Check{{
@@ -62,19 +62,14 @@ func TestFullIsTheDefaults(t *testing.T) {
 	require.Equal(t, load(t, "minimal.hcl"), full)
 }
 
-func TestTraefikFollowsTheEnvironment(t *testing.T) {
-	t.Setenv("VIP_INTERFACE", "bond0")
-	t.Setenv("VIP_B_PRIORITY", "10")
-	cfg := load(t, "traefik.hcl")
-	require.Len(t, cfg.VIPs, 2)
-	require.Equal(t, "bond0", cfg.VIPs[0].Interface)
-	require.Equal(t, 100, cfg.VIPs[0].Priority)
-	require.Equal(t, 10, cfg.VIPs[1].Priority)
-	require.Equal(t, config.LossContend, cfg.VIPs[1].OnLoss)
-	require.Len(t, cfg.Checks, 1)
-	for _, vip := range cfg.VIPs {
-		require.Equal(t, []string{cfg.Checks[0].Name}, vip.Require)
-	}
+// The lab runs the tutorial, and so tests the example too.
+func TestTraefikIsTheTutorialsFile(t *testing.T) {
+	example, err := os.ReadFile("traefik.hcl")
+	require.NoError(t, err)
+	page, err := os.ReadFile("../docs/start/ingress.md")
+	require.NoError(t, err)
+	_, blocks, _ := strings.Cut(string(example), "\n\n") // after the opening comment
+	require.Contains(t, string(page), "# vip.hcl\n"+blocks+"```")
 }
 
 // policy is the part of Consul's ACL language that the policies use.

@@ -90,7 +90,7 @@ func (r *recipe) bootInstalled(h *lab.Host) *scene.System {
 // keepJournal adds the journal of a system, and the logs of Nomad's tasks, to the report of a failure.
 func (r *recipe) keepJournal(b *scene.System) {
 	out, err := b.Run(context.Background(), "sh", "-c",
-		"journalctl --output=short-precise _UID=0 + _SYSTEMD_UNIT="+scene.Unit+"; cat /var/lib/nomad/alloc/*/alloc/logs/* 2>/dev/null; true")
+		"journalctl --output=short-precise _UID=0 + _SYSTEMD_UNIT=consul.service + _SYSTEMD_UNIT="+scene.Unit+"; cat /var/lib/nomad/alloc/*/alloc/logs/* 2>/dev/null; true")
 	r.Logs = append(r.Logs, func() string { return fmt.Sprintf("journal of %s (error: %v):\n%s", b.Host.Name, err, out) })
 }
 

@@ -144,8 +144,14 @@ func (s *site) whole() {
 // ownerIs moves the address to the host of Consul's "leader", or of a "follower".
 func (s *site) ownerIs(role string) *scene.System {
 	s.T.Helper()
-	b := s.systemOf(s.ByRole(role)[0])
-	s.Await(s.prints(b, fmt.Sprintf("consul-vip move %s -pin=false -to=%s", s.VIP, b.Host.Name), ""))
-	s.Await(s.OwnedBy(b.Host))
+	return s.movesTo(s.ByRole(role)[0])
+}
+
+// movesTo moves the address to a host, and returns its system.
+func (r *recipe) movesTo(h *lab.Host) *scene.System {
+	r.T.Helper()
+	b := r.systemOf(h)
+	r.Await(r.prints(b, fmt.Sprintf("consul-vip move %s -pin=false -to=%s", r.VIP, h.Name), ""))
+	r.Await(r.OwnedBy(h))
 	return b
 }
