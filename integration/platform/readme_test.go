@@ -9,30 +9,41 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// TestQuickStart runs the README's commands as they are printed. Between Nomad and systemd, the owner is drained for a shutdown.
+const readme = "../README.md"
+
+// TestQuickStart runs the README's commands as they are printed, and compares the output that it shows. Between Nomad and
+// systemd, the owner is drained for a shutdown.
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	scene.NeedsNomad(t)
-	r := bootRecipe(t, openPage(t, "../README.md#Quick start"), lab.ClusterConfig{})
+	r := bootRecipe(t, openPage(t, readme+"#Quick start"), lab.ClusterConfig{})
 	first := r.systems[0]
 	r.env = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin"}
 	for _, b := range r.systems { // make install leaves only /usr/local/bin/consul-vip
 		r.does(b, "umount /usr/bin/consul-vip; rm /usr/bin/consul-vip")
 	}
-	r.startsNomad("plugin \"raw_exec\" {\n  config { enabled = true }\n}\n")
+	r.startsNomad(rawExec)
 	r.nomadIsReady(first)
 
 	r.runs("chmod 700", r.systems...)
 	r.NotContains(r.does(first, "exec 2>&1\n"+r.page.next("echo 'vip")), "Warning")
-	read := r.page.next("consul kv get")
-	r.Await(r.prints(first, read, `(?s)Session +\w{8}-.*Value +\{"state":"held","node":"`+r.allContend().Name+`","interface":"eth0"`))
+	r.shows(r.page.transcript("consul-vip status"), first)
+	r.allContend()
 	r.doctorSeesTheJob(first)
 	for _, h := range r.Servers {
 		r.NotContains(r.tasks().read(h), `"fix":`, "a warning about the setup")
 	}
-	r.takesByHand(first, strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n"))
+	r.usesTheLock(first)
 
-	owner, began := r.allContend(), time.Now()
+	// The test goes on to need Consul's leader, and Nomad's server on the first host.
+	victim := r.ByRole("follower")[1]
+	r.allContend()
+	r.movesTo(victim)
+	r.OwnerHeard()
+	r.cutsPower(r.systemOf(victim))
+	r.shows(r.page.transcript("consul-vip status"), first)
+
+	owner, began := r.TakenOver(victim), time.Now()
 	back := r.follows("guides/operating.md#Reboot a host")
 	r.page.blocks = r.page.blocks[1:2] // TestRecipeHAProxy runs the others
 	r.tasks().handsOver(owner, "stopped by signal", func() {
@@ -45,8 +56,9 @@ func TestQuickStart(t *testing.T) {
 	r.does(first, "nomad job stop -detach consul-vip")
 	r.Await(r.Addresses.Unbound())
 	r.Await(r.prints(first, "! pgrep -x consul-vip", ""))
-	r.Await(r.prints(first, read, `Session +-\n`))
+	r.Await(r.prints(first, "consul kv get -detailed consul-vip/10.77.0.100/.lock", `Session +-\n`))
 	r.Await(r.prints(first, "! consul-vip doctor", `problem +owners .*no agent contends`))
+	r.follows(readme + "#Without Nomad")
 	r.runs("install -D", first)
 	r.Await(r.OwnedBy(first.Host))
 }
@@ -61,9 +73,15 @@ func (r *recipe) doctorSeesTheJob(b *scene.System) {
 	r.Regexp(`differ in priority\n.*\n +fix: print and run the job again`, r.does(b, "! consul-vip doctor -config=changed.hcl"))
 }
 
-// takesByHand runs the two commands by which an operator borrows the address, and ends the second as by Ctrl-C.
-func (r *recipe) takesByHand(b *scene.System, commands []string) {
+// usesTheLock reads the owner with Consul's command line. Then it borrows the address, and gives it back as by Ctrl-C.
+func (r *recipe) usesTheLock(b *scene.System) {
 	r.T.Helper()
+	defer r.follows(readme + "#An ordinary Consul lock")()
+	read := r.page.transcript("consul kv get")
+	r.shows(read, b)
+	r.Await(r.prints(b, read[0].command, `"node":"`+r.Owner().Name+`"`))
+
+	commands := strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n")
 	r.Len(commands, 2)
 	r.does(b, commands[0])
 	r.Await(r.Addresses.Unbound())
