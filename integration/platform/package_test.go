@@ -30,6 +30,7 @@ func installsAndRemoves(t *testing.T) {
 	dpkg(b1, "--install", "/consul-vip.deb")
 	s.Equal("enabled", strings.TrimSpace(b1.Does("systemctl", "is-enabled", scene.Unit)))
 	s.Holds(shows(b1, "ActiveState", "inactive"))
+	keepsAnotherAgentsSocket(b1)
 	hcl := s.HCL(scene.ByDefault)
 	writeEtc(b1, hcl)
 	b1.Does("systemctl", "start", scene.Unit)
@@ -58,6 +59,17 @@ func installsAndRemoves(t *testing.T) {
 	s.NotContains(stopsAndStartsConsul(b1), "consul-vip")
 	dpkg(b1, "--purge", "consul-vip")
 	s.Empty(b1.Does("find", "/etc", "/run", "/usr/bin", "/usr/lib", "/usr/share", "/var/lib", "-xdev", "-name", "*consul-vip*"))
+}
+
+// keepsAnotherAgentsSocket upgrades the package while the unit does not run, as on a host where Nomad runs the agent.
+func keepsAnotherAgentsSocket(b *scene.System) {
+	b.Scene.T.Helper()
+	const dir = "/run/consul-vip"
+	b.Does("mkdir", dir)
+	b.Does("perl", "-MIO::Socket::UNIX", "-e", "IO::Socket::UNIX->new(Local => shift) or die $!", dir+"/agent.sock")
+	dpkg(b, "--install", "/consul-vip.deb")
+	b.Does("test", "-S", dir+"/agent.sock")
+	b.Does("rm", "-r", dir)
 }
 
 // idleConsulUnit takes the package's drop-in; the lab runs the real Consul. The dynamic linker leaves a file for each program
