@@ -8,7 +8,7 @@ import (
 var (
 	// introduction matches the comment at the beginning of a configuration.
 	introduction = regexp.MustCompile(`^(#.*\n)+`)
-	comment      = regexp.MustCompile(`(?m)^ *#.*\n`)
+	comment      = regexp.MustCompile(`(?m)^ *#.*\n| +# [^"\n]*$`)
 )
 
 // example is a configuration: its first comment as text, and its keys without the comments among

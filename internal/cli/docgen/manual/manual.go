@@ -5,7 +5,6 @@ package manual
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -165,14 +164,8 @@ func (s Sources) configuration() string {
 	}
 	var examples []block
 	for _, e := range s.Examples {
-		examples = append(examples, example(commentsAbove(e))...)
+		examples = append(examples, example(e)...)
 	}
 	r.section("EXAMPLES", examples...)
 	return r.seeAlso(program, command("agent"), command("validate"))
 }
-
-// trailingComment matches a line's indentation, its code and its comment. A "#" in a string is no comment.
-var trailingComment = regexp.MustCompile(`(?m)^( *)(\w[^#\n]*?) +(# [^"\n]*)$`)
-
-// commentsAbove moves the comment at the end of a line above that line, because a manual page is narrower than a file.
-func commentsAbove(hcl string) string { return trailingComment.ReplaceAllString(hcl, "$1$3\n$1$2") }

@@ -140,5 +140,5 @@ func TestExample(t *testing.T) {
 	require.Equal(t, []block{
 		paragraph{{roman, "One address. It floats."}}, paragraph{{roman, "All is well."}},
 		code("vip \"10.0.0.1\" {\n  priority = 1\n}"),
-	}, example("# One address. It\n# floats.\n#\n# All is well.\n\nvip \"10.0.0.1\" {\n  # Low.\n  priority = 1\n}\n"))
+	}, example("# One address. It\n# floats.\n#\n# All is well.\n\nvip \"10.0.0.1\" {\n  # Low.\n  priority = 1 # First.\n}\n"))
 }
