@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -53,6 +54,8 @@ func consulAnswers(f *Facts) []Finding {
 		finding.Fix = "check that the Consul agent has joined, and that the servers have a leader: consul operator raft list-peers"
 	case consul.NobodyListens(err):
 		finding.Fix = `start Consul, or name its address with -http-addr; if it fails with "Multiple private IPv4 addresses found", set its bind_addr`
+	case errors.Is(err, context.DeadlineExceeded):
+		finding.Fix = "check whether the Consul agent hangs, and that this is its address"
 	default:
 		finding.Fix = "give doctor the agent's flags and environment, such as CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN_FILE and CONSUL_CACERT"
 	}

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -285,6 +286,7 @@ func TestConsul(t *testing.T) {
 		"on the address":   {binds(vip4, vip4), Problem, "bind_addr = \"10.77.0.11\"\n"},
 	})
 	expect(t, "consul", map[string]situation{
+		"frozen":               {func(f *Facts) { f.ConsulErr, f.KeysErr = context.DeadlineExceeded, context.DeadlineExceeded }, Problem, "hangs"},
 		"too many connections": {func(f *Facts) { f.KeysErr = api.StatusError{Code: 429} }, Problem, "http_max_conns_per_client"},
 	})
 	expect(t, "consul-id", map[string]situation{
