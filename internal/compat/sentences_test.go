@@ -79,6 +79,7 @@ var unexportedSentences = map[string][]string{
 	"internal/report": {
 		// A member's key says that another program or machine has the address.
 		" by another program",
+		" to lo",
 		"another machine answers for the address, with the MAC ",
 		// The settings in a member's key.
 		", but ",
