@@ -73,3 +73,25 @@ func (o *ownMACs) cache(mac net.HardwareAddr, now time.Time, ask func() bool) bo
 	o.cached[mac48(mac)] = answer
 	return answer
 }
+
+// backlogSenders lets the frames that wait in the socket share one lookup for each sender. A lookup asks the kernel, and takes longer
+// than a machine with hundreds of addresses needs for its next answer. The reader owns it.
+type backlogSenders struct {
+	own   *ownMACs
+	since time.Time // no lookup in known began earlier
+	known map[mac48]bool
+}
+
+// isOwn is [ownMACs.isOwn] for the sender of a frame. The result is never older than the frame.
+func (b *backlogSenders) isOwn(mac net.HardwareAddr, received time.Time) bool {
+	if !received.Before(b.since) {
+		b.since = time.Now()
+		clear(b.known)
+	}
+	own, known := b.known[mac48(mac)]
+	if !known {
+		own = b.own.isOwn(mac)
+		b.known[mac48(mac)] = own
+	}
+	return own
+}

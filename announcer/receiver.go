@@ -64,6 +64,7 @@ type receiver struct {
 // error is final.
 func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error {
 	_, shared := r.pings.(sharedSocket)
+	senders := backlogSenders{own: r.own, known: map[mac48]bool{}}
 	return r.read(ctx, r.sock, r.loop, func(in Inbound) {
 		defer r.readUntil.Store(int64(in.Received.Sub(r.began)))
 		if ipv4 := r.readsFor.Load(); ipv4 != nil && frame.IsIPv4(in.Payload) {
@@ -73,7 +74,7 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		if shared && r.dispatchPing(in) {
 			return
 		}
-		m, listeners := classify(in, r.protocol, r.listeners.of, r.own.isOwn)
+		m, listeners := classify(in, r.protocol, r.listeners.of, func(mac net.HardwareAddr) bool { return senders.isOwn(mac, in.Received) })
 		r.tally.add(m.verdict)
 		if r.ignores(m) {
 			return

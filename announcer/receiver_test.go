@@ -3,12 +3,14 @@ package announcer
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 	"github.com/consul-vip/consul-vip/internal/liveness"
 )
 
@@ -35,6 +37,25 @@ func TestTheReaderIsStuck(t *testing.T) {
 		require.Empty(t, loops.Stuck())
 		cancel()
 		require.NoError(t, <-ended)
+	})
+}
+
+func TestWaitingClaimsShareALookup(t *testing.T) {
+	var lookups atomic.Int64
+	own := func(net.HardwareAddr) (bool, error) { lookups.Add(1); return false, nil }
+	inBubble(t, Options{Own: own}, func(t *testing.T, w *Wire, sock *fakeSocket) {
+		defer w.Listen(vip).Close()
+		waiting := Inbound{Received: time.Now(), Payload: frame.ARP.Announcements(peerMAC, vip, false)[0].Payload}
+		time.Sleep(time.Millisecond)
+		for range 200 {
+			sock.in <- received{frame: waiting}
+		}
+		synctest.Wait()
+		require.EqualValues(t, 1, lookups.Load())
+
+		sock.announce(vip, peerMAC)
+		synctest.Wait()
+		require.EqualValues(t, 2, lookups.Load(), "an interface may have got the MAC since")
 	})
 }
 
