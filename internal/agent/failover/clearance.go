@@ -39,13 +39,14 @@ type Clearance struct {
 
 	elector       *Elector
 	messenger     messenger
-	previous      []announcer.Host // the previous owners; the takeover waits for their release itself
-	handover      bool             // the previous owner has transferred the lock
-	found         station          // the latest member that was found to serve; its further signals may get lost
-	serving       station          // the latest signal that a member serves, unless a member has stopped since
-	stopped       station          // the latest member that has signalled that it has stopped
-	waited        bool             // a member that answers has had the time to signal
-	searchedAt    time.Time        // when the search began that found no stand-in
+	previous      []announcer.Host           // the previous owners; the takeover waits for their release itself
+	handover      bool                       // the previous owner has transferred the lock
+	found         station                    // the latest member that was found to serve; its further signals may get lost
+	serving       station                    // the latest signal that a member serves, unless a member has stopped since
+	stopped       station                    // the latest member that has signalled that it has stopped
+	waited        bool                       // a member that answers has had the time to signal
+	searchedAt    time.Time                  // when the search began that found no stand-in
+	blocks        func(announcer.Claim) bool // see [Takeover]; nil once the clearance is granted
 	signals       link.SignalListener
 	claims        link.Listener
 	cancel        context.CancelFunc
@@ -55,12 +56,21 @@ type Clearance struct {
 	signalledAt atomic.Int64 // on the clock of the Cluster; any goroutine reads it
 }
 
+// Takeover describes what the holder of the lock needs a clearance for.
+type Takeover struct {
+	Previous []announcer.Host // the previous owners
+	Handover bool             // the previous owner has transferred the lock
+	Waits    func()           // is called while another member serves
+	// Blocks reports whether an answer that is no stand-in's makes the takeover pointless. It may be nil.
+	Blocks func(announcer.Claim) bool
+}
+
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
-// serves, it has the lock transferred there, or else asks that member to give way. waits is called if that takes time.
-// It returns nil if ctx ends, or Consul does not answer. Close the Clearance.
-func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, handover bool, waits func()) *Clearance {
+// serves, it has the lock transferred there, or else asks that member to give way.
+// It returns nil if ctx ends, Consul does not answer, or an answer blocks the takeover. Close the Clearance.
+func AwaitClearance(ctx context.Context, e *Elector, t Takeover) *Clearance {
 	c := &Clearance{
-		elector: e, messenger: messenger{elector: e}, previous: previous, handover: handover,
+		elector: e, messenger: messenger{elector: e}, previous: t.Previous, handover: t.Handover, blocks: t.Blocks,
 		signals: e.link.Wire.Signals(e.addr), claims: e.link.Wire.Listen(e.addr),
 	}
 	c.Context, c.cancel = context.WithCancel(ctx)
@@ -76,16 +86,16 @@ func AwaitClearance(ctx context.Context, e *Elector, previous []announcer.Host, 
 			_, _ = c.signalHolding()
 		}
 		if !served && c.Context.Err() == nil {
-			c.searchedAt = asked
+			c.searchedAt, c.blocks = asked, nil
 			c.startRepeating()
 			return c
 		}
 		if owner.mac != nil {
 			c.found = owner
 		}
-		waits()
+		t.Waits()
 		e.address.ServedBy(owner.node)
-		if !c.lockConfirmed() {
+		if c.Context.Err() != nil || !c.lockConfirmed() {
 			c.Close()
 			return nil
 		}
@@ -181,15 +191,23 @@ func (c *Clearance) probe() (owner station, served bool) {
 	return owner, served
 }
 
-// catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses the reader
-// falls behind, and the answers to further signals would keep it there.
-func (c *Clearance) catchUp() bool {
-	for !c.elector.link.Wire.CatchUp(c.Context, c.elector.addr) {
-		if time.Since(c.messenger.sentAt) >= holderInterval || c.Context.Err() != nil {
-			return false
-		}
+// catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses on a busy host,
+// the reader falls behind. The answers to further signals would keep it there, and so would hundreds of goroutines that poll it.
+func (c *Clearance) catchUp() (read bool) {
+	e := c.elector
+	if e.link.Wire.CatchUp(c.Context, e.addr) {
+		return true
 	}
-	return true
+	ctx, cancel := context.WithDeadline(c.Context, c.messenger.sentAt.Add(waitingInterval))
+	defer cancel()
+	if e.cluster.polling.Acquire(ctx, 1) != nil {
+		return false
+	}
+	defer e.cluster.polling.Release(1)
+	for !read && ctx.Err() == nil {
+		read = e.link.Wire.CatchUp(ctx, e.addr)
+	}
+	return read
 }
 
 // hasStopped reports whether a member has signalled that it has stopped, after it was last heard to serve.
@@ -217,7 +235,13 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 			}
 		case claim := <-c.claims.Claims():
 			c.messenger.noteClaim(c.Context, claim)
-			served = served || ((indirect || !claim.Indirect) && !claim.Received.Before(since) && c.isUnexpected(claim.MAC))
+			switch {
+			case served, claim.Indirect && !indirect, claim.Received.Before(since):
+			case c.isUnexpected(claim.MAC):
+				served = true
+			case c.blocks != nil && c.blocks(claim):
+				c.cancel()
+			}
 		default:
 			return station{}, served
 		}

@@ -19,7 +19,7 @@ func (r *rig) awaitClearance(handover bool) <-chan *Clearance {
 	result := make(chan *Clearance, 1)
 	go func() {
 		previous := []announcer.Host{{MACs: []net.HardwareAddr{macOf(h1)}}}
-		c := AwaitClearance(r.t.Context(), r.elector, previous, handover, func() {})
+		c := AwaitClearance(r.t.Context(), r.elector, Takeover{Previous: previous, Handover: handover, Waits: func() {}})
 		result <- c
 		if c != nil {
 			<-r.t.Context().Done()
@@ -62,7 +62,7 @@ func TestClearanceWaitsForTheReader(t *testing.T) {
 		result := r.awaitClearance(false)
 		r.pass(2*sec - ms)
 		assert.Empty(t, result, "a stand-in's answer may be unread")
-		assert.Len(t, r.signals(kindHolding), int(2*sec/holderInterval))
+		assert.Len(t, r.signals(kindHolding), int(2*sec/waitingInterval)+1)
 		assert.True(t, (<-result).Valid())
 	})
 }
@@ -90,6 +90,16 @@ func TestClearanceEnds(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestABlockedTakeoverEndsTheSearch(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.keys.Set(membersAnd(heldBy("h2")))
+		r.set(func() { r.holdsLock, r.answering = true, []byte{outsider} })
+		blocks := func(c announcer.Claim) bool { return assert.Equal(t, macOf(outsider), c.MAC) }
+		assert.Nil(t, AwaitClearance(t.Context(), r.elector, Takeover{Waits: func() {}, Blocks: blocks}))
+		assert.Len(t, r.signals(kindHolding), 1)
+	})
 }
 
 // The proof of release deals with a stranger.

@@ -41,6 +41,7 @@ type Cluster struct {
 	sessionTTL   time.Duration
 	rewatch      func()
 	bidSlots     *semaphore.Weighted // bidFrames
+	polling      *semaphore.Weighted // held by the one address that polls a reader which is behind
 	asking       chan struct{}       // full while an elector asks Consul
 	lastCheck    atomic.Pointer[leaderCheck]
 	lossExpected atomic.Bool // set by ExpectLoss, cleared by the standby that asks Consul
@@ -62,7 +63,7 @@ type leaderCheck struct {
 func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	c := &Cluster{
 		locks: l, sessionTTL: sessionTTL, rewatch: rewatch, electors: map[string]*Elector{},
-		bidSlots: semaphore.NewWeighted(bidFrames), asking: make(chan struct{}, 1),
+		bidSlots: semaphore.NewWeighted(bidFrames), polling: semaphore.NewWeighted(1), asking: make(chan struct{}, 1),
 	}
 	c.lastCheck.Store(&leaderCheck{})
 	return c

@@ -112,7 +112,7 @@ func TestPollsNoHolderWhoseLockThisHostHasTaken(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.answering, r.holdsLock = nil, true })
 		r.hear(h1, signal{kind: kindServing})
-		c := AwaitClearance(t.Context(), r.elector, nil, false, func() {})
+		c := AwaitClearance(t.Context(), r.elector, Takeover{Waits: func() {}})
 		require.NotNil(t, c)
 		defer c.Close()
 		r.pass(2 * sec)

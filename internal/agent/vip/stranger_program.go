@@ -11,6 +11,12 @@ import (
 // errOtherProgram ends a proof in which another program answers, such as keepalived.
 var errOtherProgram = errors.New("another program has bound the address on a member")
 
+// programReported reports whether a member says that another program has bound the address on its host.
+func (v *VIP) programReported() bool {
+	keys, _ := v.env.locks.State()
+	return len(peer.OtherPrograms(keys, v.state.vip)) > 0
+}
+
 // programWatch ends a proof that waits for another program on a member's host. Such an address has no lifetime, so there is no
 // TTL to wait for. And the proof would bind the moment that the program stops, just before keepalived's next host does.
 type programWatch struct {
@@ -22,12 +28,7 @@ type programWatch struct {
 // check returns errOtherProgram with an *announcer.InUseError if the program has answered, and otherwise nil. Call it after each
 // round. Under max_arp_rate the proof goes on, because nobody would ask the program during a back-off.
 func (p *programWatch) check(w announcer.ProofWait) error {
-	if w != announcer.WaitsForRelease || p.vip.segment.capped {
-		return nil
-	}
-	keys, _ := p.vip.env.locks.State()
-	name := p.vip.state.vip
-	if len(peer.OtherPrograms(keys, name)) == 0 {
+	if w != announcer.WaitsForRelease || p.vip.segment.capped || !p.vip.programReported() {
 		return nil
 	}
 	if p.answers == nil {
