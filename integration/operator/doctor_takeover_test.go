@@ -41,9 +41,18 @@ func testDoctorAsksTheAgent(s *scene.Scene) {
 func testDoctorTriesTheService(s *scene.Scene) {
 	h := s.Servers[0]
 	s.NoError(s.Cluster.Of(h).API.Agent().ServiceRegister(&api.AgentServiceRegistration{Name: s.Name + "-web", Port: scene.WebPort}))
+	addCheck := func(name, service string) {
+		passing := api.AgentServiceCheck{TTL: "1h", Status: api.HealthPassing}
+		s.NoError(s.Cluster.Of(h).API.Agent().CheckRegister(&api.AgentCheckRegistration{Name: name, ServiceID: service, AgentServiceCheck: passing}))
+	}
+	addCheck("of the node", "")
 	scene.Followers["service check"](s, h)
 	s.Await(s.OwnedBy(h))
-	s.CLI.Found(s.CLI.Doctor(h), "listeners", "ok") // it may use UDP
+	all := s.CLI.Doctor(h)
+	s.CLI.Found(all, "listeners", "ok") // it may use UDP
+	s.Contains(s.CLI.Found(all, "service-health", "warning").Found, s.Name+"-web has no check")
+	addCheck("of the service", s.Name+"-web")
+	s.NotContains(fmt.Sprint(s.CLI.Doctor(h)), "service-health")
 	for addr, status := range map[netip.Addr]string{h.Addr: "warning", netip.IPv4Unspecified(): "ok"} {
 		var l net.Listener
 		s.Retry("listening", func() (err error) {
@@ -86,5 +95,6 @@ func testDoctorConnections(s *scene.Scene) {
 			all = s.CLI.Doctor(h)
 		}
 		s.Contains(s.CLI.Found(all, "consul", "problem").Fix, "http_max_conns_per_client")
+		s.NotContains(fmt.Sprint(all), "request_limits")
 	}
 }

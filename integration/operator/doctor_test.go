@@ -21,6 +21,7 @@ func TestDoctor(t *testing.T) {
 	t.Parallel()
 	w := scene.OwnLab(t, lab.ClusterConfig{Gateway: true})
 	t.Run("healthy", func(t *testing.T) { testDoctorHealthy(scene.NewIn(t, w)) })
+	t.Run("two interfaces", func(t *testing.T) { testDoctorTwoInterfaces(scene.NewIn(t, w)) })
 	t.Run("proxy ARP", func(t *testing.T) { testDoctorProxyARP(scene.NewIn(t, w)) })
 	t.Run("Nomad", func(t *testing.T) { scene.NeedsNomad(t); testDoctorNomad(scene.NewIn(t, w)) })
 	t.Run("bind_addr", func(t *testing.T) { testDoctorBindAddr(scene.NewIn(t, w)) })
@@ -68,6 +69,17 @@ func testDoctorHealthy(s *scene.Scene) {
 	s.Configure(h3, s.Head(scene.Config{})+scene.Block(foreign.Addr()))
 	s.Contains(s.CLI.Found(s.CLI.Doctor(h3), "interfaces", "problem").Found, "another program has bound")
 	s.NoError(h3.RemoveAddress("eth0", foreign))
+}
+
+func testDoctorTwoInterfaces(s *scene.Scene) {
+	h := s.Servers[0]
+	s.IP(h, "link add spare type veth peer name spare-peer", "link set spare-peer up", "link set spare up", "address add 10.77.0.97/16 dev spare")
+	defer s.IP(h, "link del spare")
+	s.Configure(h, s.HCL(scene.Config{}))
+	fix := s.CLI.Found(s.CLI.Doctor(h), "interfaces", "warning").Fix
+	s.Equal(`interface = "eth0"`, fix)
+	s.Configure(h, s.HCL(scene.Config{VIP: fix}))
+	s.CLI.Found(s.CLI.Doctor(h), "interfaces", "ok")
 }
 
 func testDoctorProxyARP(s *scene.Scene) {
