@@ -24,6 +24,7 @@ type ingress struct {
 // TestIngressTutorial runs the tutorial as it is printed, compares the output that it shows, and tries what its text promises.
 // Consul has ACLs, so that no step is left out.
 func TestIngressTutorial(t *testing.T) {
+	t.Parallel()
 	s := newIngress(t)
 	first := s.systems[0]
 
