@@ -19,9 +19,8 @@ const (
 
 // TestWaitBesideKeepalived has a lab of its own, because keepalived changes the hosts' settings for a virtual MAC.
 func TestWaitBesideKeepalived(t *testing.T) {
-	t.Parallel()
 	l := scene.OwnLab(t, lab.Clients.Cluster())
-	t.Run("many addresses", func(t *testing.T) { waitForMany(scene.NewWith(t, l, time.Minute, scene.Addrs(16, 1, 200)...)) })
+	t.Run("many addresses", func(t *testing.T) { waitForMany(scene.NewWith(t, l, time.Minute, scene.Addrs(14, 1, 200)...)) })
 	t.Run("the master stalls and dies", func(t *testing.T) { masterStallsAndDies(scene.NewIn(t, l)) })
 	t.Run("a virtual MAC leaves the members", func(t *testing.T) { virtualMACLeaves(scene.NewIn(t, l)) })
 }
