@@ -31,11 +31,11 @@ type Leftover struct {
 // loop owns it.
 type adoption struct {
 	open      bool
-	blind     bool            // it cannot tell which addresses of pools are wanted, and leaves them to their lifetimes
-	known     <-chan struct{} // closes when its locks are known; nil afterwards
+	blind     bool            // this process cannot tell which addresses of pools are wanted, and leaves them to their lifetimes
+	known     <-chan struct{} // closes when the previous process's locks are known; nil afterwards
 	leftovers map[Place]*vip.Leftover
 	bound     map[string]bool     // the addresses of the leftovers
-	started   map[netip.Addr]bool // it has had a VIP
+	started   map[netip.Addr]bool // the addresses that have had a VIP
 }
 
 // findLeftovers looks for addresses of a previous process.
@@ -124,8 +124,8 @@ func (a *agent) restoreLeftovers(s *saved.State, now saved.Boot) {
 	}
 }
 
-// finishAdoption removes the addresses of the previous process that have no VIP. Only its locks or its file tell which they
-// are, because all agents share the tag. With pools it waits for a poll, since only that starts their VIPs.
+// finishAdoption gives up the addresses that the previous process has owned and for which this one has no VIP. It does nothing
+// until that process's locks are known. With pools it also waits for a poll, since only that starts their VIPs.
 func (a *agent) finishAdoption(polled bool) {
 	ad := &a.adoption
 	if !ad.open || ad.known != nil || (len(a.cfg.Pools) > 0 && !polled) {
@@ -133,17 +133,35 @@ func (a *agent) finishAdoption(polled bool) {
 	}
 	previous, _ := a.member.Legacy()
 	ad.blind = !previous.Adopted && a.grantsUnknown()
-	for _, l := range ad.leftovers {
-		if ad.blind && a.member.Now() < l.GoneBy() {
-			return
+	if a.awaitsExpiry() {
+		return
+	}
+	own := a.previouslyOwned(previous.Locks)
+	for place, l := range ad.leftovers {
+		if addr := place.Prefix.Addr(); own[addr] && !ad.started[addr] {
+			a.removeLeftover(addr, l)
 		}
 	}
-	kind, reason := config.HookReleased, errRemoved
-	if ad.blind {
-		kind, reason = config.HookLost, vip.ErrNotAdopted
+	a.reportNotAdopted(own)
+	a.member.Settle()
+	*ad = adoption{}
+}
+
+// awaitsExpiry reports whether this process cannot tell which addresses of pools are wanted, and a leftover may still be bound.
+func (a *agent) awaitsExpiry() bool {
+	for _, l := range a.adoption.leftovers {
+		if a.adoption.blind && a.member.Now() < l.GoneBy() {
+			return true
+		}
 	}
+	return false
+}
+
+// previouslyOwned returns the addresses of the previous process. A leftover may be another agent's on this host, because all agents
+// share the tag. So only that process's locks and its file count.
+func (a *agent) previouslyOwned(locks map[string]bool) map[netip.Addr]bool {
 	own := map[netip.Addr]bool{}
-	for name := range previous.Locks {
+	for name := range locks {
 		if addr, err := netip.ParseAddr(name); err == nil {
 			own[addr] = true
 		}
@@ -151,10 +169,15 @@ func (a *agent) finishAdoption(polled bool) {
 	for _, addr := range a.cache.previous(context.Background(), 0).Left {
 		own[addr] = true
 	}
-	for place, l := range ad.leftovers {
-		if addr := place.Prefix.Addr(); own[addr] && !ad.started[addr] {
-			a.removeLeftover(addr, l)
-		}
+	return own
+}
+
+// reportNotAdopted follows a planned restart, in which the previous process has run no final hooks. It runs them for the addresses
+// without a VIP, and writes their history.
+func (a *agent) reportNotAdopted(own map[netip.Addr]bool) {
+	ad, kind, reason := &a.adoption, config.HookReleased, errRemoved
+	if ad.blind {
+		kind, reason = config.HookLost, vip.ErrNotAdopted
 	}
 	for addr := range own {
 		if !ad.started[addr] && a.planned(addr) {
@@ -162,8 +185,6 @@ func (a *agent) finishAdoption(polled bool) {
 			a.hooks.Post(hook.Event{Kind: kind, Address: addr, Node: a.member.Node(), Reason: reason.Error()})
 		}
 	}
-	a.member.Settle()
-	*ad = adoption{}
 }
 
 // grantsUnknown reports whether Consul withholds the keys or the services, without which a pool grants no address.

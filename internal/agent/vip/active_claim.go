@@ -25,29 +25,37 @@ const (
 
 var errReplaced = cause.DeadHost.Errorf("taken over by another member while this host was cut off")
 
-// onClaim applies on_conflict to a claim, unless the sender is a previous owner, a stand-in or the next owner. A holder in doubt
-// treats every sender as its possible successor, because a member may have joined while this host was cut off.
+// onClaim handles another machine's claim to the address that this host serves with the lock. The claim is a conflict unless its
+// sender is a stand-in, a previous owner or the next owner. A holder in doubt treats every sender as its possible successor, because
+// a member may have joined while this host was cut off.
 func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.Claim) outcome {
 	keys, _ := a.vip.env.locks.State()
 	node, inDoubt := peer.MemberWith(keys, claim.MAC), a.vip.doubt.lasts.Load()
 	switch {
 	case a.previous.outdated(claim):
 		return outcome{}
-	case inDoubt && mode.resolves(claim):
+	case inDoubt && mode.resolves(claim): // a member has taken over while this host was cut off
 		return outcome{how: cannotKeep, err: &failover.RivalError{Node: node, Err: errReplaced}}
-	case mode.resolves(claim):
+	case mode.resolves(claim): // two members serve, and their electors decide which one stays
 		return outcome{}
 	case !inDoubt && a.previous.mayReturn(claim.MAC):
 		return a.onReturned(ctx, claim)
 	case mode.failsOver() && peer.HasOtherProgram(keys, a.vip.state.vip, node):
-		node = "" // the elector has ruled out that member's agent, and an unbind would end the hold whatever on_conflict says
+		// The sender is a program such as keepalived on a member's host, since the elector has ruled out that member's agent. So treat
+		// it as a stranger. For a member this host would unbind, which with "failover" ends the hold whatever on_conflict says.
+		node = ""
 	}
 	if o := a.ruleOutNextOwner(ctx, node != "" || inDoubt); o.done() {
 		return o
 	}
-	if a.previous.mayReturn(claim.MAC) || a.previous.overtaken(claim, node) || a.previous.returnsLate(claim.MAC) {
+	if a.previous.mayHaveSent(claim, node) {
 		return a.onReturned(ctx, claim)
 	}
+	return a.onConflict(ctx, claim)
+}
+
+// onConflict handles a stranger's claim as on_conflict says.
+func (a *active) onConflict(ctx context.Context, claim announcer.Claim) outcome {
 	a.vip.events.conflicts.Add(1)
 	policy := a.vip.Config().OnConflict
 	switch policy {
@@ -71,7 +79,8 @@ func (a *active) onClaim(ctx context.Context, mode outageMode, claim announcer.C
 	return outcome{}
 }
 
-// onReturned announces the address so that a returning previous owner notices, unless the lock is lost.
+// onReturned handles a previous owner that is back with the address. Unless the lock is lost, it announces the address, so that
+// the other host unbinds.
 func (a *active) onReturned(ctx context.Context, claim announcer.Claim) outcome {
 	_ = a.confirm(ctx, 0) // without an answer, assume that the lock is ours
 	if ctx.Err() != nil {

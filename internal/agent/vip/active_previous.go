@@ -62,6 +62,11 @@ func (p *previousOwners) mayReturn(mac net.HardwareAddr) bool {
 	return (p.wasSilent(mac) && p.withinLifetime(p.boundAt)) || slices.ContainsFunc(p.hold.lock.StillSilent(), has)
 }
 
+// mayHaveSent reports whether a claim may be a previous owner's. node is the member that has the claim's MAC, or empty.
+func (p *previousOwners) mayHaveSent(claim announcer.Claim, node string) bool {
+	return p.mayReturn(claim.MAC) || p.overtaken(claim, node) || p.returnsLate(claim.MAC)
+}
+
 // cameBack reports, once for each host, that a silent previous owner has sent a frame within ttl of the takeover. The host check
 // notices that sooner, but may not be watching the host.
 func (p *previousOwners) cameBack(wire link.Wire, ttl time.Duration) bool {

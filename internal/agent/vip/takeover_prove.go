@@ -21,67 +21,99 @@ import (
 // whileProving is a timeout that does not end before the proof.
 const whileProving time.Duration = math.MaxInt64
 
-// prove returns when a proof or their released frames show that no previous owner has the address. A machine that still answers
-// after the owners' TTLs is a stranger, unless it may be a keeper. A known stranger is a conflict at its first answer.
+// prove is for a takeover whose previous owners may still have the address. It returns when a proof or their released frames show
+// that none has.
 func (t *takeover) prove(ctx context.Context, before []leasestate.Before) (f freed, o outcome) {
 	began := time.Now()
-	took := func() string { return time.Since(began).Round(10 * time.Microsecond).String() }
-	var proof announcer.Proof
-	for left, proved := before, false; !proved; {
-		var released []leasestate.Before
+	proof, f, o := t.probeUntilFree(ctx, before, began)
+	if o.done() {
+		return f, o
+	}
+	f.since, f.gone = proof.Since, cmp.Or(proof.LastAnswer, f.gone)
+	if proof.By != announcer.ProvedByAnswer {
+		t.noteSilentOwners(&f, before, began)
+	}
+	t.requireSilence(proof, f.silent)
+	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", probedFor(began))
+	return f, t.ruleOutNewOwners(ctx, proof, cmp.Or(f.gone, t.began))
+}
+
+func probedFor(began time.Time) string {
+	return time.Since(began).Round(10 * time.Microsecond).String()
+}
+
+// probeUntilFree starts a new proof whenever a released frame, a new witness or a keeper's answers have ended the last one. Any
+// other machine that still answers after the owners' TTLs is a stranger. A known stranger is a conflict at its first answer.
+func (t *takeover) probeUntilFree(ctx context.Context, left []leasestate.Before, began time.Time) (announcer.Proof, freed, outcome) {
+	var f freed
+	for {
 		var inUse *announcer.InUseError
-		var err error
-		proof, released, err = t.probe(ctx, left)
-		switch {
+		switch proof, released, err := t.probe(ctx, left); {
 		case ctx.Err() != nil:
-			return f, outcome{how: holdEnded}
+			return proof, f, outcome{how: holdEnded}
 		case err == nil:
-			proved = true
+			return proof, f, outcome{}
 		case len(released) > 0:
-			t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
-			left = slices.DeleteFunc(slices.Clone(left), func(b leasestate.Before) bool { return slices.Contains(released, b) })
-			if released[0].Node == t.hold.previousNode() { // it has served until now, so it has yielded to no earlier keeper
-				f.unanswered, left = split(left, func(b leasestate.Before) bool { return t.staysSilent(b, began) })
-				f.silent = t.vip.segment.hostsOf(f.unanswered)
+			left = t.noteReleased(&f, left, released, began)
+			if len(left) == 0 && t.hold.stranger == nil {
+				return announcer.Proof{Since: f.gone}, f, outcome{}
 			}
-			proof, proved = announcer.Proof{Since: time.Now()}, len(left) == 0 && t.hold.stranger == nil
-			f.gone = proof.Since
 		case errors.Is(err, errNewWitness):
 		case !errors.As(err, &inUse):
-			return f, t.vip.fitness.proofFailed(err)
+			return proof, f, t.vip.fitness.proofFailed(err)
 		case mayKeep(t.keepers(left), inUse.MAC) && !errors.Is(err, errOtherProgram):
 			t.vip.log.Warn("the previous owner keeps the address and does not give way", "mac", inUse.MAC.String())
 		default:
-			o = t.hold.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
-			t.vip.logConflict(o, "probed_for", took())
-			return f, o
+			o := t.hold.stillContested(announcer.Claim{Addr: t.vip.Config().Addr(), MAC: inUse.MAC})
+			t.vip.logConflict(o, "probed_for", probedFor(began))
+			return proof, f, o
 		}
 	}
-	f.since = proof.Since
-	f.gone = cmp.Or(proof.LastAnswer, f.gone)
+}
+
+// noteReleased follows a released frame, and returns the owners that still need a proof. If the last owner has sent the frame, it
+// has served until now, so it has not yielded to an earlier keeper. The keepers that stay silent then need no proof.
+func (t *takeover) noteReleased(f *freed, owners, released []leasestate.Before, began time.Time) (left []leasestate.Before) {
+	t.vip.log.Info("the previous owner has released the address", "from", released[0].Node)
+	left = slices.DeleteFunc(slices.Clone(owners), func(b leasestate.Before) bool { return slices.Contains(released, b) })
+	if released[0].Node == t.hold.previousNode() {
+		f.unanswered, left = split(left, func(b leasestate.Before) bool { return t.staysSilent(b, began) })
+		f.silent = t.vip.segment.hostsOf(f.unanswered)
+	}
+	f.gone = time.Now()
+	return left
+}
+
+// noteSilentOwners follows a proof that has ended by silence, after which any previous owner may return with the address.
+func (t *takeover) noteSilentOwners(f *freed, before []leasestate.Before, began time.Time) {
+	// Leave the unknown owner out of the record. It can never answer, so every later proof would wait for its silence.
+	f.silent, f.unanswered = t.vip.segment.hostsOf(before), leasestate.PreviousOwners{Unproved: before}.Without("").All()
+	owner := silence{hosts: []announcer.Host{t.hold.owner.Station()}, since: began}
+	f.ownerHeard = len(f.unanswered) > 1 && owner.heard(t.vip.Link().Wire)
+}
+
+// requireSilence guards against a silent host that returns between the proof and the bind: its frames then force another proof.
+func (t *takeover) requireSilence(proof announcer.Proof, silent []announcer.Host) {
 	if proof.Answered {
 		t.proofs = 0
 	}
-	if proof.By != announcer.ProvedByAnswer {
-		// Leave the unknown owner out of the record. It can never answer, so every later proof would wait for its silence.
-		f.silent, f.unanswered = t.vip.segment.hostsOf(before), leasestate.PreviousOwners{Unproved: before}.Without("").All()
-		owner := silence{hosts: []announcer.Host{t.hold.owner.Station()}, since: began}
-		f.ownerHeard = len(f.unanswered) > 1 && owner.heard(t.vip.Link().Wire)
-	}
 	t.proofs++
 	if t.proofs < maxUnansweredProofs {
-		t.silence = silence{hosts: f.silent, since: time.Now()}
+		t.silence = silence{hosts: silent, since: time.Now()}
 	}
-	t.vip.log.Info("no station has the address", "proof", proof.By.String(), "rounds", proof.Rounds, "took", took())
-	if t.clearance != nil && proof.By == announcer.ProvedByAnswer { // a silence takes long enough for a regular signal
-		t.clearance.Recheck(cmp.Or(f.gone, t.began))
+}
+
+// ruleOutNewOwners guards against another member that has waited for the same release, and binds now too. That may be a stand-in, or
+// the next holder if this host has lost the lock without noticing.
+func (t *takeover) ruleOutNewOwners(ctx context.Context, proof announcer.Proof, freeSince time.Time) outcome {
+	if t.clearance != nil && proof.By == announcer.ProvedByAnswer { // during a silence, the clearance has repeated its signal anyway
+		t.clearance.Recheck(freeSince)
 	}
-	// If this host has lost the lock without noticing, the next holder has waited for the same release and binds now too.
 	t.vip.waiting.begin(waitConfirmation)
 	if t.lock.ConfirmIfBlind(ctx) != nil {
-		return f, outcome{how: holdEnded}
+		return outcome{how: holdEnded}
 	}
-	return f, outcome{}
+	return outcome{}
 }
 
 // staysSilent reports whether a previous owner was silent for the last owner, and has sent this host no frame since a time.
@@ -94,15 +126,35 @@ func (t *takeover) staysSilent(b leasestate.Before, since time.Time) bool {
 // answers no probe would prevent the bind for ever.
 const maxUnansweredProofs = 3
 
-// probe runs one proof on the wire. A released frame interrupts it: the late one of a handover, or that of a keeper
-// which gives way. released are the owners that have sent one.
+// probe runs one proof on the wire. If previous owners interrupt it by a released frame, it returns them.
 func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof announcer.Proof, released []leasestate.Before, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	interrupt := func() { cancel(nil) }
+	var unanswered atomic.Pointer[time.Time] // when the latest round ended; nil if the address answered in it
+	stopListening := t.listenForReleased(ctx, before, unanswered.Load, func() { cancel(nil) })
+	c := t.proofConfig(before)
+	program, witnesses := programWatch{vip: t.vip, hold: t.hold}, witnessWatch{&t.vip.segment, c.Witnesses.Others, time.Now()}
+	defer program.close()
+	c.Waiting = func(w announcer.ProofWait) { // after each round
+		if w == announcer.WaitsForRelease {
+			unanswered.Store(nil)
+		} else {
+			unanswered.Store(new(time.Now()))
+		}
+		t.vip.waiting.begin(proofWait(w, before))
+		if err := cmp.Or(program.check(w), witnesses.check(w)); err != nil {
+			cancel(err)
+		}
+	}
+	proof, err = t.vip.Link().Wire.Prove(ctx, c)
+	return proof, stopListening(), err
+}
+
+// listenForReleased is for previous owners that may send released during a proof: one whose handover is late, or a keeper that
+// is asked to give way. That frame calls interrupt, which must end ctx. stop joins the goroutines, and returns the senders.
+func (t *takeover) listenForReleased(ctx context.Context, before []leasestate.Before, unanswered func() *time.Time, interrupt func()) (stop func() []leasestate.Before) {
 	var listening sync.WaitGroup
 	var handedOver bool
-	var gaveWay string
-	var unanswered atomic.Pointer[time.Time] // when the latest round ended; nil if the address answered in it
+	var gaveWay string // the keeper's nonce
 	if t.hold.awaitsReleased(before) {
 		listening.Go(func() {
 			handedOver = t.awaitReleased(ctx, whileProving)
@@ -113,50 +165,32 @@ func (t *takeover) probe(ctx context.Context, before []leasestate.Before) (proof
 	}
 	if keepers := t.keepers(before); len(keepers) > 0 {
 		listening.Go(func() {
-			gaveWay = t.askToGiveWay(ctx, keepers, unanswered.Load)
+			gaveWay = t.askToGiveWay(ctx, keepers, unanswered)
 			interrupt()
 		})
 	}
+	return func() []leasestate.Before {
+		interrupt()
+		listening.Wait()
+		released, _ := split(before, func(b leasestate.Before) bool {
+			return (handedOver && b.Node == t.hold.previous.From) || (gaveWay != "" && b.Keep == gaveWay)
+		})
+		return released
+	}
+}
+
+// proofConfig describes a proof against previous owners, and against the stranger if the record names one.
+func (t *takeover) proofConfig(before []leasestate.Before) announcer.ProofConfig {
 	c := announcer.ProofConfig{
 		Addr: t.vip.Config().Addr(), Source: t.vip.segment.source(), Owners: t.vip.segment.hostsOf(before), Witnesses: t.vip.segment.witnesses(""),
 		Pause: ToleratedPause(t.vip.Config()), Lifetime: lifetimeAfterKill(t.vip.Config().DeadMan, t.vip.env.CheckTTL), Timeout: t.ttlOf(before),
-	}
-	looked, program := time.Now(), programWatch{vip: t.vip, hold: t.hold}
-	defer program.close()
-	c.Waiting = func(w announcer.ProofWait) {
-		if w == announcer.WaitsForRelease {
-			unanswered.Store(nil)
-		} else {
-			unanswered.Store(new(time.Now()))
-		}
-		t.vip.waiting.begin(proofWait(w, before))
-		if err := program.check(w); err != nil {
-			cancel(err)
-		}
-		// Look for new witnesses here and not on a timer: in a cold start, thousands of timers would starve the session of CPU.
-		if w != announcer.WaitsForWitness {
-			looked = time.Now() // a slow witness misses single rounds, and a new proof would discard the evidence so far
-		} else if time.Since(looked) >= waitInterval {
-			looked = time.Now()
-			if anyNew(t.vip.segment.witnesses("").Others, c.Witnesses.Others) {
-				cancel(errNewWitness)
-			}
-		}
 	}
 	if mac := t.hold.strangerMAC(before); mac != nil {
 		c.Strangers = []net.HardwareAddr{mac}
 		// The owner that yielded to the stranger's first claim had already ruled out unknown hosts, so a short proof suffices.
 		c.Recheck = t.hold.previous.State == leasestate.RecordContested && t.hold.stranger.Tries == 0
 	}
-	proof, err = t.vip.Link().Wire.Prove(ctx, c)
-	interrupt()
-	listening.Wait()
-	for _, b := range before {
-		if (handedOver && b.Node == t.hold.previous.From) || (gaveWay != "" && b.Keep == gaveWay) {
-			released = append(released, b)
-		}
-	}
-	return proof, released, err
+	return c
 }
 
 // ToleratedPause returns how long a proof lets a previous owner stall: as long as the host check does. A strict takeover has
@@ -176,6 +210,27 @@ func lifetimeAfterKill(deadMan, checkTTL time.Duration) time.Duration {
 
 // errNewWitness ends a proof, so that the next one has another witness.
 var errNewWitness = errors.New("a member has joined, or has another address")
+
+// witnessWatch is for a proof in which no witness answers. A member that has joined since the proof began could be a witness.
+type witnessWatch struct {
+	segment *segment
+	known   []announcer.Host // the witnesses of this proof
+	looked  time.Time
+}
+
+// check returns errNewWitness if there is such a member. Call it after each round. It has no timer, because in a cold start
+// thousands of timers would starve the session of CPU.
+func (ww *witnessWatch) check(w announcer.ProofWait) error {
+	if w != announcer.WaitsForWitness {
+		ww.looked = time.Now() // a slow witness misses single rounds, and a new proof would discard the evidence so far
+	} else if time.Since(ww.looked) >= waitInterval {
+		ww.looked = time.Now()
+		if anyNew(ww.segment.witnesses("").Others, ww.known) {
+			return errNewWitness
+		}
+	}
+	return nil
+}
 
 // anyNew reports whether one of the hosts has an address that none of the known ones has.
 func anyNew(hosts, known []announcer.Host) bool {
