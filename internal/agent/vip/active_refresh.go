@@ -50,7 +50,7 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 		return a.onUnbound(removalReasons[r.removal], r.stuck)
 	case r.missing && r.change == restoration && !a.binding.address.RemovedByUs():
 		return a.onRemovedByOther(began)
-	case r.missing, r.request == requestBind:
+	case r.missing, r.call == callBind:
 		a.vip.waiting.end(waitConfirmation)
 		a.vip.log.Info("bound the address again")
 		a.vip.reannounce.Set()

@@ -39,30 +39,30 @@ func (b *binding) expiry() time.Duration { return time.Duration(b.until.Load()) 
 // longer, although other hosts have found it free.
 func (b *binding) inKernel() bool { return b.now() < b.expiry() }
 
-// request is what the kernel is asked to do with an address.
-type request int
+// kernelCall is what the kernel is asked to do with an address.
+type kernelCall int
 
 const (
-	requestNothing request = iota
-	requestBind
-	requestRefresh // which adds the address if it is missing
-	requestExtend  // which does not
-	requestUnbind
+	callNothing kernelCall = iota
+	callBind
+	callRefresh // which adds the address if it is missing
+	callExtend  // which does not
+	callUnbind
 )
 
-// requestFor returns the request that keeps an address served, as far as a permit allows.
-func requestFor(allowed change, bound, inKernel bool) request {
+// callFor returns the call that keeps an address served, as far as a permit allows.
+func callFor(allowed change, bound, inKernel bool) kernelCall {
 	switch {
 	case allowed == noChange, !bound && allowed < addition:
-		return requestNothing
+		return callNothing
 	case !bound:
-		return requestBind
+		return callBind
 	case !inKernel && allowed < addition:
-		return requestUnbind
+		return callUnbind
 	case allowed == extension:
-		return requestExtend
+		return callExtend
 	}
-	return requestRefresh
+	return callRefresh
 }
 
 // removal is why put has unbound an address.
@@ -77,8 +77,8 @@ const (
 
 // putResult is what put has done.
 type putResult struct {
-	request request
-	change  change // the greatest that the request may have made
+	call    kernelCall
+	change  change // the greatest that the call may have made
 	missing bool   // a refresh found the address missing, and added it
 	refused error  // the kernel's answer
 	retry   error  // a temporary error; the previous lifetime still runs
@@ -93,19 +93,19 @@ func (b *binding) put(p permit) (r putResult) {
 	began, wasInKernel := b.now(), b.inKernel()
 	allowed, lifetime := p.before()
 	until := began + lifetime
-	r.request = requestFor(allowed, b.address != nil, wasInKernel)
-	switch r.request {
-	case requestNothing:
+	r.call = callFor(allowed, b.address != nil, wasInKernel)
+	switch r.call {
+	case callNothing:
 		return r
-	case requestUnbind:
+	case callUnbind:
 		return b.remove(r, lifetimeEnded)
-	case requestBind:
+	case callBind:
 		var address Address
 		address, r.refused = b.kernel.Bind(b.ifindex, b.prefix, lifetime)
 		if r.refused == nil {
 			b.address, r.change = address, addition
 		}
-	case requestExtend:
+	case callExtend:
 		var extended bool
 		extended, r.refused = b.address.Extend(lifetime)
 		r.change = extension
@@ -117,14 +117,14 @@ func (b *binding) put(p permit) (r putResult) {
 		case !b.inKernel():
 			r.change = restoration
 		}
-	case requestRefresh:
+	case callRefresh:
 		r.missing, r.refused = b.address.Refresh(lifetime)
 		r.change = extension
 		switch {
 		case !b.inKernel():
 			r.change = addition
 		case mayPass(r.refused):
-			r = putResult{request: r.request, change: restoration, retry: r.refused}
+			r = putResult{call: r.call, change: restoration, retry: r.refused}
 			until = b.expiry()
 		case r.missing:
 			r.change = restoration

@@ -20,16 +20,16 @@ import (
 func (v verdict) before() (change, time.Duration) { return v.allowed, v.lifetime }
 func (v verdict) after(c change) bool             { return c <= v.covered }
 
-func TestRequestFor(t *testing.T) {
-	for allowed, want := range map[change]struct{ unbound, lifetimeEnded, inKernel request }{
-		noChange:    {requestNothing, requestNothing, requestNothing},
-		extension:   {requestNothing, requestUnbind, requestExtend},
-		restoration: {requestNothing, requestUnbind, requestRefresh},
-		addition:    {requestBind, requestRefresh, requestRefresh},
+func TestCallFor(t *testing.T) {
+	for allowed, want := range map[change]struct{ unbound, lifetimeEnded, inKernel kernelCall }{
+		noChange:    {callNothing, callNothing, callNothing},
+		extension:   {callNothing, callUnbind, callExtend},
+		restoration: {callNothing, callUnbind, callRefresh},
+		addition:    {callBind, callRefresh, callRefresh},
 	} {
-		assert.Equal(t, want.unbound, requestFor(allowed, false, false), "change %d, unbound", allowed)
-		assert.Equal(t, want.lifetimeEnded, requestFor(allowed, true, false), "change %d, the lifetime has ended", allowed)
-		assert.Equal(t, want.inKernel, requestFor(allowed, true, true), "change %d, in the kernel", allowed)
+		assert.Equal(t, want.unbound, callFor(allowed, false, false), "change %d, unbound", allowed)
+		assert.Equal(t, want.lifetimeEnded, callFor(allowed, true, false), "change %d, the lifetime has ended", allowed)
+		assert.Equal(t, want.inKernel, callFor(allowed, true, true), "change %d, in the kernel", allowed)
 	}
 }
 
@@ -49,21 +49,21 @@ func TestPut(t *testing.T) {
 		expiry           time.Duration // 0: unbound
 	}{
 		"no permit":               {well, noChange, noChange, putResult{}, 5 * s},
-		"bound":                   {unbound, addition, addition, putResult{request: requestBind, change: addition}, 7 * s},
-		"bound too late":          {unbound, addition, restoration, putResult{request: requestBind, change: addition, removal: permitEnded}, 0},
-		"refreshed":               {well, addition, extension, putResult{request: requestRefresh, change: extension}, 7 * s},
-		"refreshed too late":      {well, addition, noChange, putResult{request: requestRefresh, change: extension, removal: permitEnded}, 0},
-		"restored":                {removed, restoration, restoration, putResult{request: requestRefresh, change: restoration, missing: true}, 7 * s},
-		"restored too late":       {removed, restoration, extension, putResult{request: requestRefresh, change: restoration, missing: true, removal: permitEnded}, 0},
-		"lapses in a refresh":     {lapses, restoration, restoration, putResult{request: requestRefresh, change: addition, removal: permitEnded}, 0},
-		"refreshed after a lapse": {lapsed, addition, addition, putResult{request: requestRefresh, change: addition}, 12 * s},
-		"extended":                {well, extension, extension, putResult{request: requestExtend, change: extension}, 7 * s},
-		"nothing to extend":       {removed, extension, addition, putResult{request: requestExtend, change: extension, removal: foundMissing}, 0},
-		"lapses in an extension":  {lapses, extension, extension, putResult{request: requestExtend, change: restoration, removal: permitEnded}, 0},
-		"too late to extend":      {lapsed, extension, addition, putResult{request: requestUnbind, removal: lifetimeEnded}, 0},
-		"refused":                 {fails(errTest), addition, addition, putResult{request: requestRefresh, change: extension, refused: errTest}, 5 * s},
-		"the answer is lost":      {fails(unix.ENOBUFS), addition, restoration, putResult{request: requestRefresh, change: restoration, retry: unix.ENOBUFS}, 5 * s},
-		"lost, and too late":      {fails(unix.ENOBUFS), addition, extension, putResult{request: requestRefresh, change: restoration, retry: unix.ENOBUFS, removal: permitEnded}, 0},
+		"bound":                   {unbound, addition, addition, putResult{call: callBind, change: addition}, 7 * s},
+		"bound too late":          {unbound, addition, restoration, putResult{call: callBind, change: addition, removal: permitEnded}, 0},
+		"refreshed":               {well, addition, extension, putResult{call: callRefresh, change: extension}, 7 * s},
+		"refreshed too late":      {well, addition, noChange, putResult{call: callRefresh, change: extension, removal: permitEnded}, 0},
+		"restored":                {removed, restoration, restoration, putResult{call: callRefresh, change: restoration, missing: true}, 7 * s},
+		"restored too late":       {removed, restoration, extension, putResult{call: callRefresh, change: restoration, missing: true, removal: permitEnded}, 0},
+		"lapses in a refresh":     {lapses, restoration, restoration, putResult{call: callRefresh, change: addition, removal: permitEnded}, 0},
+		"refreshed after a lapse": {lapsed, addition, addition, putResult{call: callRefresh, change: addition}, 12 * s},
+		"extended":                {well, extension, extension, putResult{call: callExtend, change: extension}, 7 * s},
+		"nothing to extend":       {removed, extension, addition, putResult{call: callExtend, change: extension, removal: foundMissing}, 0},
+		"lapses in an extension":  {lapses, extension, extension, putResult{call: callExtend, change: restoration, removal: permitEnded}, 0},
+		"too late to extend":      {lapsed, extension, addition, putResult{call: callUnbind, removal: lifetimeEnded}, 0},
+		"refused":                 {fails(errTest), addition, addition, putResult{call: callRefresh, change: extension, refused: errTest}, 5 * s},
+		"the answer is lost":      {fails(unix.ENOBUFS), addition, restoration, putResult{call: callRefresh, change: restoration, retry: unix.ENOBUFS}, 5 * s},
+		"lost, and too late":      {fails(unix.ENOBUFS), addition, extension, putResult{call: callRefresh, change: restoration, retry: unix.ENOBUFS, removal: permitEnded}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -29,7 +29,7 @@ func TestDecide(t *testing.T) {
 		before                    owners
 		vacant, contested, stolen bool
 		want                      owners
-		needed                    evidence
+		needed                    need
 	}{
 		"released":           {needed: needNothing},
 		"released long ago":  {vacant: true, want: owners{{}}, needed: needProof},
@@ -87,7 +87,7 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 		facts          hold
 		release        releaseKind
 		probed, silent owners
-		needed         evidence
+		needed         need
 	}{
 		"lost session":        {hold{}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
 		"vacant":              {hold{vacant: true}, notReleased, owners{h2, keeper, {}}, owners{h3}, needProof},

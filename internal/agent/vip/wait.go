@@ -112,8 +112,8 @@ func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
 	return waitRelease
 }
 
-// standby is the local state from which a host without the lock explains its wait.
-type standby struct {
+// standbyView is the local state from which a host without the lock explains its wait.
+type standbyView struct {
 	node                            string
 	dead                            string // the session of an owner whose host does not answer
 	leftAlone                       string // why this host does not acquire the free lock: a keeper will, or there was a conflict
@@ -121,7 +121,7 @@ type standby struct {
 }
 
 // waitsFor returns why a lock has no owner that serves, as far as a standby knows. Another holder reports its own waits.
-func (s standby) waitsFor(keys *leasestate.State, name string) wait {
+func (s standbyView) waitsFor(keys *leasestate.State, name string) wait {
 	if keys == nil {
 		return waitConsul
 	}

@@ -144,27 +144,27 @@ func TestWaitsOfAStandby(t *testing.T) {
 	handover := func(from string) keys {
 		return keys{lock: {`{"state":"handover","node":"h2","session":"s2","from":"` + from + `"}`, "s2"}}
 	}
-	well := standby{node: "h1", connected: true}
+	well := standbyView{node: "h1", connected: true}
 	for name, test := range map[string]struct {
-		standby standby
-		keys    keys
-		want    wait
+		standbyView standbyView
+		keys        keys
+		want        wait
 	}{
 		"another host serves":           {well, keys{lock: held}, ""},
-		"only this host lacks Consul":   {standby{node: "h1"}, keys{lock: held}, ""},
+		"only this host lacks Consul":   {standbyView{node: "h1"}, keys{lock: held}, ""},
 		"another program has the lock":  {well, keys{lock: {"", "s9"}}, ""},
 		"pinned to nobody":              {well, keys{"p/a/pin": {"-"}}, ""},
 		"a handover between two others": {well, handover("h3"), ""},
 		"a handover from this host":     {well, handover("h1"), waitSuccessor},
-		"a dead owner":                  {standby{node: "h1", dead: "s2"}, keys{lock: held}, waitDeadOwner},
-		"its own lock in an outage":     {standby{node: "h2"}, keys{lock: held}, waitConsul},
-		"a stranger":                    {standby{node: "h1", connected: true, leftAlone: "contested"}, keys{}, "contested"},
-		"a back-off":                    {standby{node: "h1", connected: true, backsOff: true, ineligible: true}, keys{}, waitBackOff},
-		"ineligible":                    {standby{node: "h1", connected: true, ineligible: true}, keys{}, waitIneligible},
+		"a dead owner":                  {standbyView{node: "h1", dead: "s2"}, keys{lock: held}, waitDeadOwner},
+		"its own lock in an outage":     {standbyView{node: "h2"}, keys{lock: held}, waitConsul},
+		"a stranger":                    {standbyView{node: "h1", connected: true, leftAlone: "contested"}, keys{}, "contested"},
+		"a back-off":                    {standbyView{node: "h1", connected: true, backsOff: true, ineligible: true}, keys{}, waitBackOff},
+		"ineligible":                    {standbyView{node: "h1", connected: true, ineligible: true}, keys{}, waitIneligible},
 		"drained":                       {well, keys{"p/.drain/h1": {}}, waitIneligible},
 		"free":                          {well, keys{}, waitFreeLock},
 	} {
-		assert.Equal(t, test.want, test.standby.waitsFor(fixture.KeysWith(test.keys), "a"), name)
+		assert.Equal(t, test.want, test.standbyView.waitsFor(fixture.KeysWith(test.keys), "a"), name)
 	}
 	assert.Equal(t, waitConsul, well.waitsFor(nil, "a"))
 }
