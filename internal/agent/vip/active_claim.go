@@ -18,8 +18,8 @@ const (
 
 	// confirmTimeout is how long Consul has to confirm the lock before a claim counts as a conflict.
 	confirmTimeout = time.Second
-	// defendWithin is the maximum age of the confirmation that allows a defense: the next owner announces the
-	// address as soon as it has the lock.
+	// defendWithin is how lately Consul must have confirmed the lock before this host defends the address. With an older
+	// confirmation the claim may be the next owner's, which announces the address as soon as it has the lock.
 	defendWithin = 250 * time.Millisecond
 )
 

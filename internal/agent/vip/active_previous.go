@@ -79,8 +79,8 @@ func (p *previousOwners) cameBack(wire link.Wire, ttl time.Duration) bool {
 	return len(p.awaited) < before
 }
 
-// returnsLate is mayReturn for a virtual machine that was paused. The address's lifetime was paused too, so it
-// counts from the first claim.
+// returnsLate is mayReturn for a silent owner that is a paused virtual machine. The address's lifetime is paused with the machine,
+// so here it counts from the first claim and not from the takeover.
 func (p *previousOwners) returnsLate(mac net.HardwareAddr) bool {
 	if !p.wasSilent(mac) {
 		return false

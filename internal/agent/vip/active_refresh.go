@@ -14,7 +14,7 @@ import (
 // takeover would find that member.
 var errInterrupted = cause.DeadProcess.Errorf("the address has left the kernel, and another member may serve it without the lock")
 
-// removalReasons are for the log of an owner.
+// removalReasons say in the log why the holder has unbound the address.
 var removalReasons = map[removal]string{
 	lifetimeEnded: "its lifetime has ended while the lock is not certain",
 	foundMissing:  "it is missing while the lock is not certain",

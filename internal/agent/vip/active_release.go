@@ -13,8 +13,8 @@ import (
 const longestTransfer = time.Minute
 
 // passToKeeper starts a keeper if an outage has ended the hold and on_outage allows that, and reports whether it has. A holder in
-// doubt may have been replaced, so it starts none. The keeper would stop once the link is a dead end, but under max_arp_rate that
-// takes long to detect.
+// doubt may have been replaced, so it starts none. Its keeper would serve beside the new owner until the link counts as a dead end,
+// which takes long under max_arp_rate.
 func (a *active) passToKeeper(o outcome, mode outageMode) bool {
 	if o.how != holdEnded || !a.lock.Ended().Outage || !mode.outlasts(a.lock) || !a.binding.inKernel() || a.vip.doubt.lasts.Load() {
 		return false
@@ -37,7 +37,7 @@ func (a *active) release(ctx context.Context, o outcome) outcome {
 			record = *end.Handover
 		}
 	}
-	// A transfer with At is written after the unbind, so the hosts exchange neither ready nor released.
+	// If the record has At, as under max_arp_rate, the unbind precedes the transfer. The hosts then exchange neither ready nor released.
 	handover := end.Kind == lease.Transferred && record.At == nil
 	v.election.beforeUnbind()
 	a.stopSending()

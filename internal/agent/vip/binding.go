@@ -28,8 +28,8 @@ type binding struct {
 	prefix  netip.Prefix
 	now     func() time.Duration // the clock of the hold, which counts a suspend; the kernel's clock does not
 
-	address Address // nil while it is unbound
-	until   atomic.Int64
+	address Address      // nil while it is unbound
+	until   atomic.Int64 // see expiry
 }
 
 // expiry returns when the lifetime ends, or 0 if the address is not bound.
@@ -45,8 +45,8 @@ type kernelCall int
 const (
 	callNothing kernelCall = iota
 	callBind
-	callRefresh // which adds the address if it is missing
-	callExtend  // which does not
+	callRefresh // renews the lifetime, and adds the address if it is missing
+	callExtend  // only renews the lifetime
 	callUnbind
 )
 
@@ -70,9 +70,9 @@ type removal int
 
 const (
 	notRemoved    removal = iota
-	lifetimeEnded         // and the permit does not allow adding the address
-	foundMissing          // the permit ended during the kernel request
-	permitEnded           // while the kernel was at work
+	lifetimeEnded         // the lifetime has ended, and the permit does not allow adding the address
+	foundMissing          // the kernel did not have the address, and the permit allows only an extension
+	permitEnded           // the permit ended while the kernel was at work
 )
 
 // putResult is what put has done.

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// doubtInterval is the time between two probes, and so the longest time with two owners after a return.
+	// doubtInterval is the time between two probes, and so the longest time with two owners once a replaced host is connected again.
 	doubtInterval = 70 * time.Millisecond
 	// lastProbes is how many probes are still sent once a witness answers again. More would delay the announcement beyond half a
 	// second.

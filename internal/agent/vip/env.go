@@ -47,7 +47,7 @@ type Kernel interface {
 
 // Env is what the VIPs of a process share.
 type Env struct {
-	MaxARPRate  int // 0 if frames need not wait
+	MaxARPRate  int // max_arp_rate; 0 if it is not set
 	CheckTTL    time.Duration
 	Waits       *Waits
 	Recorder    *history.Recorder // may be nil
@@ -63,7 +63,7 @@ type Env struct {
 	loops       *liveness.Loops // may be nil
 	metrics     *status.Metrics
 	transitions *status.History
-	bindSem     semaphore
+	bindSem     semaphore // see concurrentBinds
 	handovers   *handovers
 	strangers   *strangers
 	resetPace   *rate.Limiter // paces the batches of resets under max_arp_rate
@@ -71,7 +71,7 @@ type Env struct {
 	keepable    *atomic.Int64 // counts the addresses that may be kept; with any, an outage does not end the process
 
 	awaitingMiss *atomic.Int64       // counts the takeovers that wait for a miss of the host check
-	askingHosts  *singleflight.Group // by link and host
+	askingHosts  *singleflight.Group // lets the takeovers share the frames that ask one host for a sign of life
 }
 
 // NewEnv returns the environment for the VIPs of a process.

@@ -91,7 +91,7 @@ func (e *events) stoodIn(l failover.Loss, record leasestate.Record) {
 	why, counted := cause.DeadProcess, status.Acquired
 	switch l.Cause {
 	case failover.Unanswered:
-		l.Since = time.Time{} // the address had gone before this host asked
+		l.Since = time.Time{} // the address had gone before this host probed, so the time is unknown
 	case failover.HostDead:
 		why, counted = cause.DeadHost, status.TookFromDead
 	case failover.Stopped:
@@ -118,7 +118,9 @@ func (e *events) left(o outcome, end lease.End, u unbinding) {
 		LinkDown: !here.Up, Paused: u.paused || end.Paused, Lapsed: u.lapsed, Outage: end.Outage,
 	}
 	_, unfit := e.fitness.unfit()
-	d.Unfit = cmp.Or(unfit, e.link.DeadEnd()) // the link may still be a dead end although a first answer has made the owner fit
+	// When a silent link comes back, a witness's first answer makes the owner fit, but the link counts as a dead end for longer.
+	// The history should still name the dead end.
+	d.Unfit = cmp.Or(unfit, e.link.DeadEnd())
 	if end.Handover != nil {
 		d.To = end.Handover.Node
 	}

@@ -45,7 +45,7 @@ type fitness struct {
 	backOffEnd   time.Time
 }
 
-// unable returns why the host could not serve the address now, or nil. A check without a result is the last reason.
+// unable returns why the host could not serve the address now, or nil. It names a check without a result only if nothing else is wrong.
 func (f *fitness) unable() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

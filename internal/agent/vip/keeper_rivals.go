@@ -46,8 +46,8 @@ func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *lea
 	return r.last.Sub(r.first) < rivalYields
 }
 
-// withClaimant adds the sender of a recent claim to the hosts that the keeper asks. A holder's announcements alone are too far
-// apart to form a series of claims.
+// withClaimant adds the sender of a recent claim to the hosts that the keeper asks. If that sender holds the lock, the keeper
+// must yield. But that takes a series of claims, and the holder's announcements alone are too far apart.
 func (r *rivals) withClaimant(hosts []announcer.Host) []announcer.Host {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -28,7 +28,7 @@ const (
 	promptClientsAfter = 50 * time.Millisecond
 	// successorTimeout is how long after the unbind a VIP that ends still waits for a new owner.
 	successorTimeout = time.Second
-	// resetTimeout is how long after a stop a reset may run. A handover may take as long, so the longest stop gets no longer.
+	// resetTimeout is how long a reset may run once the agent stops. A handover may take as long, so this does not lengthen the slowest stop.
 	resetTimeout = 2500 * time.Millisecond
 	// ratePerNeighbor is the max_arp_rate that allows the reset of one neighbor a second. The kernels of both owners
 	// ask for its MAC, up to three times, and only a fifth of the rate is left to them.
@@ -185,7 +185,7 @@ func (r *resetter) resetPaced(ctx, waiting context.Context, batches [][]reset.Co
 	return early
 }
 
-// byNeighbors divides connections into batches with at most so many peers in the subnets. The first batch also has
+// byNeighbors divides connections into batches that each have at most neighbors peers in the subnets. The first batch also has
 // the peers behind a router, which share its MAC.
 func byNeighbors(conns []reset.Conn, subnets []netip.Prefix, neighbors int) [][]reset.Conn {
 	batches, batchOf := [][]reset.Conn{nil}, map[netip.Addr]int{}

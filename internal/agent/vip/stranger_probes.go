@@ -28,7 +28,7 @@ const (
 	// strangerMisses are enough if a member says that its program has let go. With the proof that follows, that is longer than a VRRP
 	// backup needs to replace a master that has stopped: 0.6 s at priority 100, and 0.8 s at 50 (RFC 9568, Skew_Time).
 	strangerMisses = 6
-	// furtherMisses for the next address show that the stranger has given up all its addresses.
+	// furtherMisses are enough if the stranger has just fallen silent for another address. It has then given up all its addresses.
 	furtherMisses = 2
 )
 
@@ -54,7 +54,7 @@ type stranger struct {
 
 	// Owned by the address whose turn it is.
 	nextProbe time.Time
-	silent    bool     // in the last turn
+	silent    bool     // it has not answered for the address of the last turn
 	hosts     []string // the members that reported another program at its latest answer; a virtual MAC moves from host to host
 }
 

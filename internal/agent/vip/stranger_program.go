@@ -36,7 +36,7 @@ func (p *programWatch) check(w announcer.ProofWait) error {
 	}
 	select {
 	case answer := <-p.answers.Claims():
-		if isStranger(p.vip, p.hold, answer.MAC) { // which a virtual MAC is too
+		if isStranger(p.vip, p.hold, answer.MAC) { // also true for VRRP's virtual MAC, which no member publishes
 			return errors.Join(errOtherProgram, &announcer.InUseError{Addr: answer.Addr, MAC: answer.MAC})
 		}
 	default:

@@ -31,7 +31,7 @@ func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
 	for limit := longestGap; b == nil && !o.done(); limit *= 2 {
 		t.vip.waiting.begin(waitConfirmation)
 		if left := kernelLifetime(t.vip.Config().DeadMan, t.lock); left < time.Second {
-			clock.Sleep(ctx, max(t.lock.Remaining(), refreshInterval)) // the deadline moves, or ends the hold
+			clock.Sleep(ctx, max(t.lock.Remaining(), refreshInterval)) // the hold deadline is too near: wait for a renewal, or for the end of the hold
 		}
 		if ctx.Err() != nil || confirmForBind(ctx, t.lock, t.vip.handover.LastProbed) != nil {
 			return nil, outcome{how: holdEnded}

@@ -10,8 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 )
 
-// oldSilence is how long a bind must be delayed after a proof before the silence is checked again. The hosts may include a live
-// one that has released the address, and its frames would otherwise force a second proof in every takeover.
+// oldSilence is how long after a proof a bind may go ahead without checking the silence again. If one of several previous owners was
+// silent, all are listed, even a live one that has released the address. Its frames would otherwise always force a second proof.
 const oldSilence = 100 * time.Millisecond
 
 // silence is the evidence that previous owners are dead: a verdict of the host check, or a proof that they did not answer. The

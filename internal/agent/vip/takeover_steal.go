@@ -17,8 +17,8 @@ const missTimeout = 300 * time.Millisecond
 // of the victim's addresses.
 const cappedMissTimeout = 6 * time.Second
 
-// proofCost extends the timeout for each takeover that waits already. Hundreds of proofs at once would make all timers late, and
-// the misses would expire unused.
+// proofCost is for a dead host with hundreds of addresses, and extends the timeout for each takeover that waits already. If all
+// started their proofs at once, all timers would be late, and the misses would expire unused.
 const proofCost = 4 * time.Millisecond
 
 // proveByMiss reports whether a steal needs no proof, because neither the victim nor any of the earlier keepers has sent a frame

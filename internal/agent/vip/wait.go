@@ -183,7 +183,7 @@ func (w *waiting) holder() wait {
 
 // note records what [Waits.Check] has found. first reports that the wait is long, and that this reason was not logged yet.
 func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
-	brief := reason != w.last && len(w.logged) > 0 // a new step may take only a moment, so wait for the next check
+	brief := reason != w.last && len(w.logged) > 0 // a long wait has a new reason, which may be brief: show it at the next check
 	w.last = reason
 	switch {
 	case reason == "":

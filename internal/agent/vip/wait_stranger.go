@@ -70,8 +70,9 @@ func isStranger(v *VIP, h *hold, mac net.HardwareAddr) bool {
 	return node == ""
 }
 
-// outlivesAgent reports whether a member's kernel has answered without a signal for longer than an agent's address lives. Then
-// another program has the address, on a host whose agent has ended and cannot report that. Only the loop calls it.
+// outlivesAgent is for a takeover that waits for a member whose kernel answers, but whose agent sends no signal. It reports whether
+// that has lasted longer than a dead agent's address can. Then another program has the address there, and no agent is left to report
+// it. Only the loop calls it.
 func outlivesAgent(v *VIP, reason wait) bool {
 	standIn := v.election.standIn.Load()
 	return reason == waitMember && (standIn == nil || *standIn == "") && time.Since(v.waiting.since) > v.Config().DeadMan+time.Second
