@@ -24,7 +24,7 @@ var failoverMutations = []mutation{
 	{
 		"a standby without Consul only checks the host",
 		failoverDir + "standby.go",
-		"	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.polledAt})\n	return 0", "	return interval",
+		"	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.vacancy.polledAt})\n	return 0", "	return interval",
 		"is down", "long outage and owners",
 	},
 	{

@@ -54,17 +54,17 @@ func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous s
 	defer cancel()
 	proved := make(chan bool, 1)
 	suspects := e.suspects(previous)
-	needless := len(suspects) == 1 && e.stillDead(previous) || time.Since(e.standby.provedAt) < proofLasts
-	silentSince := e.standby.silentSince
+	needless := len(suspects) == 1 && e.stillDead(previous) || time.Since(e.standby.vacancy.provedAt) < proofLasts
+	silentSince := e.standby.vacancy.silentSince
 	proving.Go(func() { proved <- needless || e.proveForBid(ctx, suspects, silentSince) })
 
-	loss := e.standby.loss
-	e.standby.ownBid = &own
-	defer func() { e.standby.ownBid, e.standby.binding = nil, false }()
+	loss := e.standby.vacancy.loss
+	e.standby.bid.signal = &own
+	defer func() { e.standby.bid = ownBid{} }()
 	lastSent, won := e.repeatBid(ctx, own, previous, proved)
 	valid := func() bool { // the link may have become a dead end while the proof waited for a witness
-		e.standby.binding = e.address.LocalState().Able && e.bidStands(ctx) && e.cluster.locks.Now()-lastSent <= bindWithin
-		return e.standby.binding
+		e.standby.bid.binding = e.address.LocalState().Able && e.bidStands(ctx) && e.cluster.locks.Now()-lastSent <= bindWithin
+		return e.standby.bid.binding
 	}
 	switch {
 	case won && e.heardInTime(ctx, keys, previous) && e.address.StandIn(loss, valid):
@@ -72,11 +72,11 @@ func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous s
 		e.otherOwner.Store(nil)
 		e.owner = ownerState{since: e.address.LocalState().Since, generation: e.generation, lockless: true, firstIndex: keys.Locks[e.name].Index}
 	case won: // the bind was too slow; pause, or this host's bids would keep the others from bidding
-		e.standby.backoff = min(max(2*e.standby.backoff, bindWithin), 2*interval)
-		e.standby.quietUntil = later(e.standby.quietUntil, time.Now().Add(e.standby.backoff))
-	case e.standby.vetoed, ctx.Err() == context.Canceled:
-	case e.standby.loss.Cause != "" && !time.Now().Before(e.standby.quietUntil):
-		if e.standby.unwitnessed == 0 && !e.warnOfSize() {
+		e.standby.watch.backoff = min(max(2*e.standby.watch.backoff, bindWithin), 2*interval)
+		e.standby.keepQuiet(time.Now().Add(e.standby.watch.backoff))
+	case e.standby.excluded.vetoed, ctx.Err() == context.Canceled:
+	case e.standby.ownerLost() && !time.Now().Before(e.standby.quietUntil):
+		if e.standby.vacancy.unwitnessed == 0 && !e.warnOfSize() {
 			e.log.Warn("not taking over without Consul, because no witness answers")
 		}
 		e.standby.awaitWitness()
@@ -201,9 +201,9 @@ func (e *Elector) bidStands(ctx context.Context) bool {
 			e.onClaim(ctx, c)
 		default:
 			if !read {
-				e.standby.quietUntil = later(e.standby.quietUntil, time.Now().Add(bindWithin))
+				e.standby.keepQuiet(time.Now().Add(bindWithin))
 			}
-			return ctx.Err() == nil && e.standby.loss.Cause != "" && !e.standby.vetoed && time.Now().After(e.standby.quietUntil)
+			return ctx.Err() == nil && e.standby.ownerLost() && !e.standby.excluded.vetoed && time.Now().After(e.standby.quietUntil)
 		}
 	}
 }
@@ -223,14 +223,14 @@ func (c *claimants) note(s station) {
 // suspects returns the members whose release a bid must prove: the previous owner, and those that claimed the address shortly
 // before its loss or since. If such a member's port is congested, its answer could arrive after a mere bid has ended.
 func (e *Elector) suspects(previous station) []string {
-	nodes, since := []string{previous.node}, e.standby.loss.Since.Add(-2*e.cluster.period())
-	for _, node := range slices.Sorted(maps.Keys(e.standby.claimants)) {
-		if node != previous.node && e.standby.claimants[node].After(since) {
+	nodes, since := []string{previous.node}, e.standby.vacancy.loss.Since.Add(-2*e.cluster.period())
+	for _, node := range slices.Sorted(maps.Keys(e.standby.watch.claimants)) {
+		if node != previous.node && e.standby.watch.claimants[node].After(since) {
 			nodes = append(nodes, node)
 		}
 	}
 	// The keys may have been stale for seconds before this host noticed that it lacks Consul.
-	if last := e.standby.lastHolder; last != "" && !slices.Contains(nodes, last) {
+	if last := e.standby.last.holder; last != "" && !slices.Contains(nodes, last) {
 		nodes = append(nodes, last)
 	}
 	return nodes

@@ -9,6 +9,7 @@
 //	elector.go               the loop of one address
 //	cluster.go               what all electors of a process share; finds out whether Consul answers
 //	standby.go, bid.go       a standby watches the owner, and bids when the address stops answering
+//	standby_state.go         what a standby knows, and when it forgets each part
 //	owner.go, splitbrain.go  an owner signals that it serves; of two owners, one yields
 //	program.go               tells another program on a member's host from that member's agent
 //	group.go                 keeps the addresses of a group on one host

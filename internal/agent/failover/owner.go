@@ -114,7 +114,7 @@ func (e *Elector) onOwnerSignal(ctx context.Context, s LocalState, from station)
 		}
 	case kindVeto, kindBan:
 		if s.Keeping && e.mustObey(s, from.said) {
-			e.standby.vetoed = true
+			e.standby.excluded.vetoed = true
 			e.address.GiveWay(ctx, cause.Requested.Errorf("%s knows that this host may not have the address", from.name()), false)
 		}
 	case kindOffer:

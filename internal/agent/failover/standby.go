@@ -20,75 +20,21 @@ const (
 	bootSilence = interval
 )
 
-// standbyState is what a host knows while it does not serve the address.
+// stepStandby is the step of a host that does not serve the address.
 //
 // Without Consul, the first twelve in line check the host that answers for the address, at the same rates as with Consul.
 // Every standby polls the address if that host has not signalled for a second. A standby whose host check has failed may bid
 // even if Consul then answers late, because a bid is faster than a slow Consul.
-type standbyState struct {
-	watching    bool // it follows the owner on the wire, instead of in the keys
-	loss        Loss // zero while the address is served, as far as this host knows
-	lossSeenAt  time.Time
-	polledAt    time.Time       // zero unless a poll awaits its answer
-	silentSince time.Time       // of an unknown owner: the poll that it left unanswered; zero if this host may have been deaf then or since
-	lastVerdict time.Time       // DeadSince of the last verdict of the host check, which counts only once
-	gone        map[string]bool // members that have stopped serving, and were not heard since
-	claimants   claimants
-	lastHolder  string // the last member to signal a takeover, unless another one has signalled that it serves
-
-	quietUntil  time.Time     // no bid before then
-	backoff     time.Duration // the pause after the latest bind that took too long
-	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
-	vetoed      bool          // no bid until Consul answers, or a member serves
-	everVetoed  bool          // no offer until Consul answers: the owner may not know of the veto, and would leave in vain
-	ownBid      *signal       // while it is being sent
-	binding     bool          // ownBid has won, and ignores later bids: this kernel will answer them
-	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
-	provedAt    time.Time     // when a proof without a bid last succeeded
-}
-
-// noteOwner records that a host has the address.
-func (s *standbyState) noteOwner(by station) {
-	s.loss, s.polledAt, s.vetoesUntil, s.unwitnessed = Loss{}, time.Time{}, time.Time{}, 0
-	s.provedAt, s.silentSince = time.Time{}, time.Time{}
-	delete(s.gone, by.node)
-	s.claimants.note(by)
-}
-
-// noteGone excludes a member from the ranking until it is heard again, so that no bid waits for it.
-func (s *standbyState) noteGone(node string) {
-	if s.gone == nil {
-		s.gone = map[string]bool{}
-	}
-	s.gone[node] = true
-}
-
-// noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
-func (s *standbyState) noteLoss(l Loss) {
-	s.noteGone(l.From)
-	delete(s.claimants, l.From)
-	if s.loss.Cause == "" || s.loss.Cause == Unanswered {
-		s.loss, s.lossSeenAt = l, time.Now()
-	}
-}
-
-// awaitWitness delays the next bid after a proof that did not end, twice as long as after the one before.
-func (s *standbyState) awaitWitness() {
-	s.unwitnessed = min(max(2*s.unwitnessed, interval), longestRetry)
-	s.quietUntil, s.silentSince = time.Now().Add(s.unwitnessed), time.Time{}
-}
-
-// stepStandby is the step of a host that does not serve the address.
 func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) time.Duration {
 	keys, _ := e.cluster.locks.State()
 	owner := e.knownOwner(keys)
-	if s.Dead != "" && s.Dead == owner.node && s.DeadSince != e.standby.lastVerdict {
-		e.standby.lastVerdict = s.DeadSince
+	if s.Dead != "" && s.Dead == owner.node && s.DeadSince != e.standby.last.verdict {
+		e.standby.last.verdict = s.DeadSince
 		e.standby.noteLoss(Loss{From: s.Dead, Heard: owner.mac != nil, Cause: HostDead, Since: s.DeadSince})
 	}
 	expected := e.cluster.lossExpected.Swap(false)
-	if !e.cluster.lacksConsul(failing || expected || e.standby.loss.Cause != "" || e.cluster.recalled(keys)) {
-		e.standby = standbyState{lastVerdict: e.standby.lastVerdict, quietUntil: e.standby.quietUntil, lastHolder: e.standby.lastHolder}
+	if !e.cluster.lacksConsul(failing || expected || e.standby.ownerLost() || e.cluster.recalled(keys)) {
+		e.standby.resetWithConsul()
 		e.setWatched("")
 		wait := e.stepStaleLock(ctx, keys, s, owner.at)
 		if failing {
@@ -97,13 +43,13 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 		return wait
 	}
 	e.watch(keys, owner.node)
-	if e.standby.loss.Cause == "" {
+	if e.standby.vacancy.loss.Cause == "" {
 		return e.poll(ctx, owner)
 	}
 	if here, _ := e.link.State(); !here.Up || !e.link.SilentSince().IsZero() {
-		e.standby.silentSince = time.Time{}
+		e.standby.vacancy.silentSince = time.Time{}
 	}
-	silent := e.standby.lossSeenAt
+	silent := e.standby.vacancy.lossSeenAt
 	if e.cluster.recalled(keys) && !e.seenServed {
 		silent = silent.Add(bootSilence)
 	}
@@ -111,27 +57,27 @@ func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) t
 		return interval
 	}
 	fit, group, _ := e.inGroup(keys, s)
-	ahead := keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return e.standby.gone[node] })
+	ahead := keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return e.standby.excluded.gone[node] })
 	due := silent.Add(bidDelay(ahead, len(keys.Contenders(e.name)), fit, group))
 	if wait := max(time.Until(due), time.Until(e.standby.quietUntil)); wait > 0 {
 		return min(wait, interval)
 	}
 	own := signal{kind: kindBid, unfit: !fit || group == groupElsewhere, value: uint32(keys.Index)}
-	if e.standby.loss.Cause == Unanswered {
-		if e.standby.vetoesUntil.IsZero() {
+	if e.standby.vacancy.loss.Cause == Unanswered {
+		if e.standby.vacancy.vetoesUntil.IsZero() {
 			_ = e.messenger.send(ctx, own)
-			e.standby.vetoesUntil = time.Now().Add(vetoTime)
+			e.standby.vacancy.vetoesUntil = time.Now().Add(vetoTime)
 		}
-		if wait := time.Until(e.standby.vetoesUntil); wait > 0 {
+		if wait := time.Until(e.standby.vacancy.vetoesUntil); wait > 0 {
 			return wait
 		}
 	}
-	if e.standby.unwitnessed > 0 {
+	if e.standby.vacancy.unwitnessed > 0 {
 		if !e.proveForBid(ctx, e.suspects(owner), time.Now()) { // that takes far fewer frames than a bid
 			e.standby.awaitWitness()
 			return 0
 		}
-		e.standby.provedAt = time.Now()
+		e.standby.vacancy.provedAt = time.Now()
 	}
 	e.runBid(ctx, keys, owner, own)
 	return 0
@@ -142,17 +88,17 @@ func (e *Elector) watch(keys *leasestate.State, owner string) {
 	if before, _ := e.Watched(); before != owner {
 		e.standby.noteGone(before) // a low-ranked host checks rarely, and may hear the new owner before it finds the old one dead
 	}
-	position := int64(keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return node == owner || e.standby.gone[node] }))
+	position := int64(keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return node == owner || e.standby.excluded.gone[node] }))
 	if e.position.Swap(position) != position {
 		e.cluster.rewatch()
 	}
-	e.standby.watching = true
+	e.standby.watch.begun = true
 	e.setWatched(owner)
 }
 
 // knownOwner returns the host that was last known to have the address: by the wire during this outage, else by the keys.
 func (e *Elector) knownOwner(keys *leasestate.State) station {
-	if s := e.otherOwner.Load(); s != nil && (e.standby.watching || e.ServedElsewhere()) {
+	if s := e.otherOwner.Load(); s != nil && (e.standby.watch.begun || e.ServedElsewhere()) {
 		return e.named(*s)
 	}
 	e.otherOwner.Store(nil)
@@ -164,72 +110,72 @@ func (e *Elector) knownOwner(keys *leasestate.State) station {
 
 // poll probes the address if its owner has not been heard lately. That finds a dead process, whose host answers.
 func (e *Elector) poll(ctx context.Context, owner station) time.Duration {
-	if e.standby.polledAt.IsZero() {
+	if e.standby.vacancy.polledAt.IsZero() {
 		if wait := time.Until(owner.at.Add(e.cluster.period() + answerTime)); wait > 0 {
 			return min(wait, interval)
 		}
 		e.messenger.tell(ctx, signal{kind: kindPoll}, owner)
-		e.standby.polledAt = time.Now()
+		e.standby.vacancy.polledAt = time.Now()
 	}
 	if owner.node == "" && e.pollWitnessed(ctx) {
-		e.standby.silentSince = e.standby.polledAt
+		e.standby.vacancy.silentSince = e.standby.vacancy.polledAt
 	}
-	if wait := time.Until(e.standby.polledAt.Add(answerTime)); wait > 0 {
+	if wait := time.Until(e.standby.vacancy.polledAt.Add(answerTime)); wait > 0 {
 		return wait
 	}
-	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.polledAt})
+	e.standby.noteLoss(Loss{From: owner.node, Heard: owner.mac != nil, Cause: Unanswered, Since: e.standby.vacancy.polledAt})
 	return 0
 }
 
 // pollWitnessed reports whether a witness has answered a request that followed the poll. If not, it sends such a request.
 func (e *Elector) pollWitnessed(ctx context.Context) bool {
-	f := flush{elector: e, stations: e.witnesses(), began: e.standby.polledAt}
+	f := flush{elector: e, stations: e.witnesses(), began: e.standby.vacancy.polledAt}
 	return f.done(ctx)
 }
 
 // mayBid reports whether this host may bind the address, as far as it knows.
 func (e *Elector) mayBid(keys *leasestate.State, s LocalState) bool {
-	return s.Able && e.source().IsValid() && !e.standby.vetoed && forbidden(keys, e.name, e.cluster.locks.Node()) == nil
+	return s.Able && e.source().IsValid() && !e.standby.excluded.vetoed && forbidden(keys, e.name, e.cluster.locks.Node()) == nil
 }
 
 // onStandbySignal handles a signal for a host that does not serve the address.
 func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from station) {
 	keys, _ := e.cluster.locks.State()
 	fit, group, _ := e.inGroup(keys, s)
-	self := e.self(*cmp.Or(e.standby.ownBid, &signal{unfit: !fit || group == groupElsewhere})) // both bidders must compare the same two signals
+	self := e.self(*cmp.Or(e.standby.bid.signal, &signal{unfit: !fit || group == groupElsewhere})) // both bidders must compare the same two signals
 	_, holder := keys.Owner(e.name)
 	e.staleLock.noteSignal(from, holder, keys.Locks[e.name].Index, e.cluster.period())
 	switch from.said.kind {
 	case kindServing:
 		e.standby.noteOwner(from)
-		e.standby.vetoed, e.standby.lastHolder = false, ""
+		e.standby.excluded.vetoed, e.standby.last.holder = false, ""
 		_, member := keys.Members[e.cluster.locks.Node()] // while Consul works, a host without a session could not take over
 		better := from.said.unfit && fit && group != groupElsewhere && e.hearsOnOtherLinks(ctx, keys)
-		if better && !e.standby.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
+		if better && !e.standby.watch.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
 			e.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
 		}
 	case kindStopped:
-		delete(e.standby.claimants, from.node)
-		if e.standby.lastHolder == from.node {
-			e.standby.lastHolder = ""
+		delete(e.standby.watch.claimants, from.node)
+		if e.standby.last.holder == from.node {
+			e.standby.last.holder = ""
 		}
 		if owner := e.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !e.ServedElsewhere() {
 			e.otherOwner.Store(&station{mac: from.mac, node: from.node})
 			e.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
 		}
 	case kindHolding, kindGiveWay:
-		e.standby.quietUntil, e.standby.vetoed = from.at.Add(holderQuiet), false
-		e.messenger.holder, e.standby.lastHolder = from.mac, from.node
-		e.standby.claimants.note(from)
+		e.standby.quietUntil, e.standby.excluded.vetoed = from.at.Add(holderQuiet), false
+		e.messenger.holder, e.standby.last.holder = from.mac, from.node
+		e.standby.watch.claimants.note(from)
 	case kindBid:
 		// Begin no bid while an equally fit host bids. Otherwise all standbys would join in, one by one, during a long proof.
-		begun := e.standby.ownBid != nil || !e.standby.vetoesUntil.IsZero()
-		if (outbids(from, self) || !begun && from.said.unfit == self.said.unfit) && !e.standby.binding {
-			e.standby.quietUntil = later(e.standby.quietUntil, from.at.Add(bidderQuiet))
+		begun := e.standby.bid.signal != nil || !e.standby.vacancy.vetoesUntil.IsZero()
+		if (outbids(from, self) || !begun && from.said.unfit == self.said.unfit) && !e.standby.bid.binding {
+			e.standby.keepQuiet(from.at.Add(bidderQuiet))
 		}
 	case kindVeto:
-		if from.said.value == macSuffix(self.mac) && !e.standby.vetoed {
-			e.standby.vetoed, e.standby.everVetoed = true, true
+		if from.said.value == macSuffix(self.mac) && !e.standby.excluded.vetoed {
+			e.standby.excluded.vetoed, e.standby.watch.everVetoed = true, true
 			e.log.Warn("not taking over without Consul, because a member knows that this host may not have the address", "node", from.name())
 		}
 	}
