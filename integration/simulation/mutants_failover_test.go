@@ -6,7 +6,7 @@ var failoverMutations = []mutation{
 	{
 		"the holder of the lock overlooks a member that stands in",
 		failoverDir + "clearance.go",
-		"owner, served = c.readFrames(began, true)", "_ = began",
+		"owner, served = c.readFrames(search.began, true)", "",
 		"two owners", "TestHolderStallsInItsTakeover",
 	},
 	{

@@ -144,41 +144,67 @@ func (e *Elector) canProve(keys *leasestate.State, owner station) bool {
 // when the last signal was sent, and false as soon as the bid is lost.
 func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
 	queues := flush{elector: e, stations: e.witnesses()}
-	queues.stations.Others = append(queues.stations.Others, e.hostOf(previous)) // it may be no member any more, yet the only host that answers
-	lastSent = e.cluster.locks.Now()
-	for sent, lapsed := 1, false; !won; sent++ {
-		gap := e.cluster.locks.Now() - lastSent
-		lastSent += gap
-		switch {
-		case gap > bidPause:
-			sent, lapsed = 1, false
-		case gap > bidLapse && !lapsed: // the others may think that this bid has ended, so make sure that they hear this signal
-			sent, lapsed = min(sent, bidProbes), true
-		}
+	// The previous owner may have left the cluster, and yet be the only host that answers.
+	queues.stations.Others = append(queues.stations.Others, e.hostOf(previous))
+	count, proof := bidCount{lastSent: e.cluster.locks.Now()}, bidProof{result: proved}
+	for !won {
+		gap := count.add(e.cluster.locks.Now())
 		if e.messenger.send(ctx, s) != nil {
 			return 0, false
 		}
 		e.messenger.stayUnicast()
-		if sent == bidProbes {
+		if count.sent == bidProbes {
 			queues.begin(ctx)
 		}
-		select {
-		case ok := <-proved:
-			proved = nil
-			if !ok {
-				e.bidStands(ctx) // notes a claim that has ended the proof
-				return 0, false
-			}
-		default:
+		if proof.failed() {
+			e.bidStands(ctx) // a claim may have ended the proof, and runBid must know of it
+			return 0, false
 		}
 		time.Sleep(spacingAfter(gap))
-		flushed, read := sent >= bidProbes && queues.done(ctx), time.Now()
+		flushed := count.sent >= bidProbes && queues.done(ctx)
+		readUntil := time.Now()
 		if !e.bidStands(ctx) {
 			return 0, false
 		}
-		won = proved == nil && flushed && e.bids.endedBy(read) && e.cluster.locks.Now()-lastSent < bindWithin
+		won = proof.complete && flushed && e.bids.endedBy(readUntil) && e.cluster.locks.Now()-count.lastSent < bindWithin
 	}
-	return lastSent, true
+	return count.lastSent, true
+}
+
+// bidCount counts the signals that the other members hear as one bid. A process that is short of CPU leaves gaps between them.
+type bidCount struct {
+	sent     int
+	lastSent time.Duration // on the clock of the Cluster
+	lapsed   bool          // there has been a gap of bidLapse; the others now wait for lateBidEnds
+}
+
+// add counts a signal that is about to be sent, and returns the gap before it.
+func (c *bidCount) add(now time.Duration) (gap time.Duration) {
+	gap = now - c.lastSent
+	c.sent, c.lastSent = c.sent+1, now
+	switch {
+	case gap > bidPause: // the other bidders have stopped waiting, so the bid starts again
+		c.sent, c.lapsed = 1, false
+	case gap > bidLapse && !c.lapsed: // they may think that the bid has ended, so a new flush must show that they hear this signal
+		c.sent, c.lapsed = min(c.sent, bidProbes), true
+	}
+	return gap
+}
+
+// bidProof follows the proof that runs beside a bid.
+type bidProof struct {
+	result   <-chan bool // nil once it is read
+	complete bool
+}
+
+// failed reads the result if it has arrived, and reports whether the proof has failed. It never blocks.
+func (p *bidProof) failed() bool {
+	select {
+	case p.complete = <-p.result:
+		p.result = nil
+	default:
+	}
+	return p.result == nil && !p.complete
 }
 
 // spacingAfter returns how long a bidder listens after a signal, given the gap before that signal. A long gap means that the

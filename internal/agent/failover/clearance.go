@@ -154,41 +154,65 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 
 // probe signals until a member answers for the address, or enough signals are unanswered and no bid goes on.
 func (c *Clearance) probe() (owner station, served bool) {
-	e, began, needed := c.elector, time.Now(), holderProbes
-	known, standInHeard := e.activeStandIn()
-	standInHeard = standInHeard && !c.hasStopped(known) // the elector may not have read "stopped" yet
-	queues := flush{elector: e, stations: e.witnesses()}
-	if standInHeard {
-		needed = standInProbes
-		if h := e.hostOf(known); h.Addr.IsValid() { // flush through the stand-in, whose own port may be congested
-			queues.stations = announcer.Witnesses{Others: []announcer.Host{h}}
-		}
-	}
+	search := c.newSearch()
 	for sent, done := 1, false; !done && !served && c.Context.Err() == nil; sent++ {
 		continues, err := c.signalHolding()
-		if sent == needed {
-			queues.begin(c.Context)
+		enough := search.listen(c.Context, sent)
+		readUntil := time.Now()
+		if !c.catchUp() || !continues { // this process has fallen behind, and others may have bid meanwhile: count again
+			sent, enough = 1, false
 		}
-		if sent < needed {
-			time.Sleep(holderSpacing)
-		} else {
-			time.Sleep(answerWindow)
-			done = time.Since(queues.began) > flushTimeout || queues.done(c.Context)
-		}
-		read := time.Now()
-		if !c.catchUp() || !continues { // after a pause, others may have bid
-			sent, done = 1, false
-		}
-		owner, served = c.readFrames(began, true)
-		if standInHeard && c.hasStopped(known) { // a few signals are enough now
+		owner, served = c.readFrames(search.began, true)
+		if search.expected && c.hasStopped(search.standIn) { // the stand-in has just stopped, so a short search is enough
 			return c.probe()
 		}
-		done, served = done && e.bids.endedBy(read), served || (standInHeard && err != nil)
+		if search.expected && err != nil { // the signal may not have left, so the stand-in's silence means nothing
+			served = true
+		}
+		done = enough && c.elector.bids.endedBy(readUntil)
 	}
-	if served && owner.node == "" {
-		owner = known
+	if served && owner.node == "" { // no signal has named the host that serves, so assume the last stand-in
+		owner = search.standIn
 	}
 	return owner, served
+}
+
+// A standInSearch is one call of [Clearance.probe].
+type standInSearch struct {
+	began    time.Time
+	standIn  station // the member that has recently signalled that it serves, or zero
+	expected bool    // there is such a member, and it has not stopped
+	needed   int     // how many signals must go unanswered
+	queues   flush
+}
+
+// newSearch plans a search. If a stand-in was heard recently, its port may be congested and its answers late. The search is then
+// longer, and its flush asks the stand-in's host instead of a witness.
+func (c *Clearance) newSearch() standInSearch {
+	e, s := c.elector, standInSearch{began: time.Now(), needed: holderProbes}
+	s.standIn, s.expected = e.activeStandIn()
+	s.expected = s.expected && !c.hasStopped(s.standIn) // the elector may not have read "stopped" yet
+	s.queues = flush{elector: e, stations: e.witnesses()}
+	if s.expected {
+		s.needed = standInProbes
+		if h := e.hostOf(s.standIn); h.Addr.IsValid() {
+			s.queues.stations = announcer.Witnesses{Others: []announcer.Host{h}}
+		}
+	}
+	return s
+}
+
+// listen waits for answers after a signal. It reports whether enough signals are sent, and their flush is done or has timed out.
+func (s *standInSearch) listen(ctx context.Context, sent int) (enough bool) {
+	if sent < s.needed {
+		time.Sleep(holderSpacing)
+		return false
+	}
+	if sent == s.needed {
+		s.queues.begin(ctx)
+	}
+	time.Sleep(answerWindow)
+	return time.Since(s.queues.began) > flushTimeout || s.queues.done(ctx)
 }
 
 // catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses on a busy host,

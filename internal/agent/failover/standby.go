@@ -28,59 +28,102 @@ const (
 func (e *Elector) stepStandby(ctx context.Context, s LocalState, failing bool) time.Duration {
 	keys, _ := e.cluster.locks.State()
 	owner := e.knownOwner(keys)
+	e.noteVerdict(s, owner)
+	if !e.actsWithoutConsul(keys, failing) {
+		return e.stepWithConsul(ctx, keys, s, owner, failing)
+	}
+	e.watch(keys, owner.node)
+	if !e.standby.ownerLost() {
+		return e.poll(ctx, owner)
+	}
+	return e.stepVacancy(ctx, keys, s, owner)
+}
+
+// noteVerdict records a loss if the host check has newly found the owner's host dead.
+func (e *Elector) noteVerdict(s LocalState, owner station) {
 	if s.Dead != "" && s.Dead == owner.node && s.DeadSince != e.standby.last.verdict {
 		e.standby.last.verdict = s.DeadSince
 		e.standby.noteLoss(Loss{From: s.Dead, Heard: owner.mac != nil, Cause: HostDead, Since: s.DeadSince})
 	}
+}
+
+// actsWithoutConsul reports whether this standby lacks Consul. It asks the leader only if a request has failed, the owner is lost
+// or nearly so, or Consul has never answered this process.
+func (e *Elector) actsWithoutConsul(keys *leasestate.State, failing bool) bool {
 	expected := e.cluster.lossExpected.Swap(false)
-	if !e.cluster.lacksConsul(failing || expected || e.standby.ownerLost() || e.cluster.recalled(keys)) {
-		e.standby.resetWithConsul()
-		e.setWatched("")
-		wait := e.stepStaleLock(ctx, keys, s, owner.at)
-		if failing {
-			return min(wait, interval)
-		}
-		return wait
+	return e.cluster.lacksConsul(failing || expected || e.standby.ownerLost() || e.cluster.recalled(keys))
+}
+
+// stepWithConsul is the step while Consul answers. The lock then decides who serves, so the standby only looks for a stale lock.
+func (e *Elector) stepWithConsul(ctx context.Context, keys *leasestate.State, s LocalState, owner station, failing bool) time.Duration {
+	e.standby.resetWithConsul()
+	e.setWatched("")
+	wait := e.stepStaleLock(ctx, keys, s, owner.at)
+	if failing { // other requests still fail, so ask the leader again soon
+		return min(wait, interval)
 	}
-	e.watch(keys, owner.node)
-	if e.standby.vacancy.loss.Cause == "" {
-		return e.poll(ctx, owner)
-	}
+	return wait
+}
+
+// stepVacancy is the step while Consul is down and the address has lost its owner. This host bids when its turn has come.
+func (e *Elector) stepVacancy(ctx context.Context, keys *leasestate.State, s LocalState, previous station) time.Duration {
 	if here, _ := e.link.State(); !here.Up || !e.link.SilentSince().IsZero() {
-		e.standby.vacancy.silentSince = time.Time{}
-	}
-	silent := e.standby.vacancy.lossSeenAt
-	if e.cluster.recalled(keys) && !e.seenServed {
-		silent = silent.Add(bootSilence)
+		e.standby.vacancy.silentSince = time.Time{} // this host hears nobody, so the owner's silence means nothing
 	}
 	if !e.mayBid(keys, s) {
 		return interval
 	}
 	fit, group, _ := e.inGroup(keys, s)
-	ahead := keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return e.standby.excluded.gone[node] })
-	due := silent.Add(bidDelay(ahead, len(keys.Contenders(e.name)), fit, group))
-	if wait := max(time.Until(due), time.Until(e.standby.quietUntil)); wait > 0 {
+	if wait := e.untilTurn(keys, fit, group); wait > 0 {
 		return min(wait, interval)
 	}
 	own := signal{kind: kindBid, unfit: !fit || group == groupElsewhere, value: uint32(keys.Index)}
-	if e.standby.vacancy.loss.Cause == Unanswered {
-		if e.standby.vacancy.vetoesUntil.IsZero() {
-			_ = e.messenger.send(ctx, own)
-			e.standby.vacancy.vetoesUntil = time.Now().Add(vetoTime)
-		}
-		if wait := time.Until(e.standby.vacancy.vetoesUntil); wait > 0 {
-			return wait
-		}
+	if wait := e.inviteVetoes(ctx, own); wait > 0 {
+		return wait
 	}
-	if e.standby.vacancy.unwitnessed > 0 {
-		if !e.proveForBid(ctx, e.suspects(owner), time.Now()) { // that takes far fewer frames than a bid
-			e.standby.awaitWitness()
-			return 0
-		}
-		e.standby.vacancy.provedAt = time.Now()
+	if e.retryProof(ctx, previous) {
+		e.runBid(ctx, keys, previous, own)
 	}
-	e.runBid(ctx, keys, owner, own)
 	return 0
+}
+
+// untilTurn returns how long this host must still wait before it bids. After a loss, the better placed members go first.
+func (e *Elector) untilTurn(keys *leasestate.State, fit bool, group groupPlace) time.Duration {
+	first := e.standby.vacancy.lossSeenAt
+	if e.cluster.recalled(keys) && !e.seenServed {
+		first = first.Add(bootSilence)
+	}
+	ahead := keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return e.standby.excluded.gone[node] })
+	due := first.Add(bidDelay(ahead, len(keys.Contenders(e.name)), fit, group))
+	return max(time.Until(due), time.Until(e.standby.quietUntil))
+}
+
+// inviteVetoes returns how long to wait for a veto. If the address has fallen silent for no known reason, an operator may have
+// taken it down. So this host first sends its bid once, to which a member with newer keys can object.
+func (e *Elector) inviteVetoes(ctx context.Context, own signal) time.Duration {
+	v := &e.standby.vacancy
+	if v.loss.Cause != Unanswered {
+		return 0
+	}
+	if v.vetoesUntil.IsZero() {
+		_ = e.messenger.send(ctx, own)
+		v.vetoesUntil = time.Now().Add(vetoTime)
+	}
+	return time.Until(v.vetoesUntil)
+}
+
+// retryProof reports whether a bid is worth sending. If the last bid found no witness, its proof must first succeed alone, which
+// takes far fewer frames.
+func (e *Elector) retryProof(ctx context.Context, previous station) bool {
+	if e.standby.vacancy.unwitnessed == 0 {
+		return true
+	}
+	if !e.proveForBid(ctx, e.suspects(previous), time.Now()) {
+		e.standby.awaitWitness()
+		return false
+	}
+	e.standby.vacancy.provedAt = time.Now()
+	return true
 }
 
 // watch points the host check at the owner. This host's position in the ranking decides how often it checks.
@@ -142,42 +185,74 @@ func (e *Elector) mayBid(keys *leasestate.State, s LocalState) bool {
 func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from station) {
 	keys, _ := e.cluster.locks.State()
 	fit, group, _ := e.inGroup(keys, s)
-	self := e.self(*cmp.Or(e.standby.bid.signal, &signal{unfit: !fit || group == groupElsewhere})) // both bidders must compare the same two signals
+	unfit := !fit || group == groupElsewhere
+	// This host's fitness may change during its bid. The bid counts as it was sent, so that two bidders compare the same signals.
+	self := e.self(*cmp.Or(e.standby.bid.signal, &signal{unfit: unfit}))
 	_, holder := keys.Owner(e.name)
 	e.staleLock.noteSignal(from, holder, keys.Locks[e.name].Index, e.cluster.period())
 	switch from.said.kind {
 	case kindServing:
-		e.standby.noteOwner(from)
-		e.standby.excluded.vetoed, e.standby.last.holder = false, ""
-		_, member := keys.Members[e.cluster.locks.Node()] // while Consul works, a host without a session could not take over
-		better := from.said.unfit && fit && group != groupElsewhere && e.hearsOnOtherLinks(ctx, keys)
-		if better && !e.standby.watch.everVetoed && e.mayBid(keys, s) && e.canProve(keys, from) && (member || e.cluster.lacksConsul(true)) {
-			e.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
-		}
+		e.onServing(ctx, keys, s, from, unfit)
 	case kindStopped:
-		delete(e.standby.watch.claimants, from.node)
-		if e.standby.last.holder == from.node {
-			e.standby.last.holder = ""
-		}
-		if owner := e.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !e.ServedElsewhere() {
-			e.otherOwner.Store(&station{mac: from.mac, node: from.node})
-			e.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
-		}
+		e.onStopped(from)
 	case kindHolding, kindGiveWay:
-		e.standby.quietUntil, e.standby.excluded.vetoed = from.at.Add(holderQuiet), false
-		e.messenger.holder, e.standby.last.holder = from.mac, from.node
-		e.standby.watch.claimants.note(from)
+		e.onHolding(from)
 	case kindBid:
-		// Begin no bid while an equally fit host bids. Otherwise all standbys would join in, one by one, during a long proof.
-		begun := e.standby.bid.signal != nil || !e.standby.vacancy.vetoesUntil.IsZero()
-		if (outbids(from, self) || !begun && from.said.unfit == self.said.unfit) && !e.standby.bid.binding {
-			e.standby.keepQuiet(from.at.Add(bidderQuiet))
-		}
+		e.onBid(from, self)
 	case kindVeto:
-		if from.said.value == macSuffix(self.mac) && !e.standby.excluded.vetoed {
-			e.standby.excluded.vetoed, e.standby.watch.everVetoed = true, true
-			e.log.Warn("not taking over without Consul, because a member knows that this host may not have the address", "node", from.name())
-		}
+		e.onVeto(from, self)
+	}
+}
+
+// onServing handles a member that serves without Consul. If it wants to leave and this host would do better, it gets an offer.
+func (e *Elector) onServing(ctx context.Context, keys *leasestate.State, s LocalState, from station, unfit bool) {
+	e.standby.noteOwner(from)
+	e.standby.excluded.vetoed, e.standby.last.holder = false, ""
+	_, member := keys.Members[e.cluster.locks.Node()]
+	better := from.said.unfit && !unfit && e.hearsOnOtherLinks(ctx, keys)
+	if !better || e.standby.watch.everVetoed || !e.mayBid(keys, s) || !e.canProve(keys, from) {
+		return
+	}
+	if member || e.cluster.lacksConsul(true) { // while Consul works, a host without a session could not take over
+		e.messenger.tell(ctx, signal{kind: kindOffer, value: uint32(keys.Index)}, from)
+	}
+}
+
+// onStopped handles a member that has unbound the address. That is a loss, unless another host is known to serve.
+func (e *Elector) onStopped(from station) {
+	delete(e.standby.watch.claimants, from.node)
+	if e.standby.last.holder == from.node {
+		e.standby.last.holder = ""
+	}
+	if owner := e.otherOwner.Load(); owner == nil || slices.Equal(owner.mac, from.mac) || !e.ServedElsewhere() {
+		e.otherOwner.Store(&station{mac: from.mac, node: from.node})
+		e.standby.noteLoss(Loss{From: from.node, Heard: true, Cause: Stopped, Since: from.at})
+	}
+}
+
+// onHolding handles a member that has the lock, or another right to the address. This host does not bid for a while, and a later
+// bid must prove that member's release.
+func (e *Elector) onHolding(from station) {
+	e.standby.quietUntil, e.standby.excluded.vetoed = from.at.Add(holderQuiet), false
+	e.messenger.holder, e.standby.last.holder = from.mac, from.node
+	e.standby.watch.claimants.note(from)
+}
+
+// onBid handles a member that bids. This host yields to a better bid. If it has not begun its own, it also yields to an equally
+// fit host. Otherwise all standbys would join in, one by one, during a long proof.
+func (e *Elector) onBid(from, self station) {
+	begun := e.standby.bid.signal != nil || !e.standby.vacancy.vetoesUntil.IsZero()
+	beaten := outbids(from, self) || !begun && from.said.unfit == self.said.unfit
+	if beaten && !e.standby.bid.binding {
+		e.standby.keepQuiet(from.at.Add(bidderQuiet))
+	}
+}
+
+// onVeto handles a member whose keys forbid a bid. Other standbys hear the veto too, so it names the bidder.
+func (e *Elector) onVeto(from, self station) {
+	if from.said.value == macSuffix(self.mac) && !e.standby.excluded.vetoed {
+		e.standby.excluded.vetoed, e.standby.watch.everVetoed = true, true
+		e.log.Warn("not taking over without Consul, because a member knows that this host may not have the address", "node", from.name())
 	}
 }
 
