@@ -163,23 +163,35 @@ func (s *suspect) neededAnswers() int {
 	return proofRounds(loss)
 }
 
-// refutedBy returns how many earlier probes must have been lost, given that the station has now answered. A silence of
-// up to two round trips was only a delay. A claim right after a broadcast shows no loss, because it may be a switch's.
+// refutedBy returns how many earlier rounds a finding shows to have been wrong. Each of them must have lost a frame.
 func (s *suspect) refutedBy(f finding) (lost int) {
-	p := s.proof
-	if s.rounds.silent() && time.Since(s.rounds.silentSince) > 2*max(p.roundTrip, s.pinger.lag()) {
-		lost = s.progress.Silent
-	}
+	p, unanswered := s.proof, s.overdueProbes()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case f == released:
-		return lost
-	case p.judge.Distinct && !p.result.Answered: // all claims so far look like a switch's, however late they came
-	case f == owned && time.Since(p.broadcastAt) >= answerWindow+p.roundTrip:
-		return lost + s.progress.LetGo
+	case f == released: // the station lives, so it should not have been silent
+		return unanswered
+	case f == owned && !p.switchMayHaveClaimed(): // it still has the address, so it should not have seemed to let go either
+		return unanswered + s.progress.LetGo
 	}
 	return 0
+}
+
+// overdueProbes returns the number of probes in the station's current silence. If that has lasted for two round trips at most,
+// the answers may only be late, and none counts.
+func (s *suspect) overdueProbes() int {
+	if s.rounds.silent() && time.Since(s.rounds.silentSince) > 2*max(s.proof.roundTrip, s.pinger.lag()) {
+		return s.progress.Silent
+	}
+	return 0
+}
+
+// switchMayHaveClaimed reports whether the claim of the last round may be a switch's answer to a broadcast. p.mu is locked.
+func (p *proof) switchMayHaveClaimed() bool {
+	if p.judge.Distinct && !p.result.Answered { // with IPv6 a station's own answer looks different, and none has arrived
+		return true
+	}
+	return time.Since(p.broadcastAt) < answerWindow+p.roundTrip
 }
 
 // conclude notes what the last round has shown.
