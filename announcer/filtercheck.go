@@ -219,7 +219,7 @@ func (w *Wire) TryAddress(ctx context.Context, t Trial) (Passage, error) {
 	err = w.sender.sendOne(ctx, pace.ProbeClass, func(own net.HardwareAddr) frame.Frame {
 		return w.sender.protocol.Request(t.Owner.MACs[0], own, t.Source, t.Addr)
 	})
-	var behind *request
+	var behind *neighborRequest
 	if err == nil && sleep(ctx, trialWindow) == nil && !byOwner.Load() && w.family.has(t.Owner.Addr) {
 		behind, err = w.neighbors.requestAtLeisure(ctx, w.neighbors.of(t.Owner, t.Source))
 	}

@@ -29,10 +29,10 @@ const (
 	distrustFor = time.Second
 )
 
-// A request asks for a host's own address, from an address of this host. It must not be a probe from 0.0.0.0 or ::,
+// A neighborRequest asks for a host's own address, from an address of this host. It must not be a probe from 0.0.0.0 or ::,
 // because a host that probes for its own address at that moment would see a duplicate and give the address up
 // (RFC 5227, section 2.1.1; RFC 4862, section 5.4.3).
-type request struct {
+type neighborRequest struct {
 	sent  chan struct{} // closed when it has been sent, or will not be
 	heard chan struct{} // closed by the reader at the first answer
 
@@ -43,7 +43,7 @@ type request struct {
 	searches   bool  // it is a broadcast that looks for a changed MAC; an answer from the known MAC is ignored
 }
 
-func (r *request) answered() bool {
+func (r *neighborRequest) answered() bool {
 	select {
 	case <-r.heard:
 		return true
@@ -79,13 +79,13 @@ type neighbor struct {
 
 	loggedSlow atomic.Bool // warnIfSlow has warned about this host
 
-	mu          pollingMutex // guards all following fields
-	underWay    []*request   // have no answer, oldest first
-	last        *request     // that was sent
-	next        *request     // not sent yet
-	reply       reply        // the last one
-	silentSince time.Time    // the first of the regular requests without an answer; zero: the host has answered
-	searched    time.Time    // the last request that searches
+	mu          pollingMutex       // guards all following fields
+	underWay    []*neighborRequest // have no answer, oldest first
+	last        *neighborRequest   // that was sent
+	next        *neighborRequest   // not sent yet
+	reply       reply              // the last one
+	silentSince time.Time          // the first of the regular requests without an answer; zero: the host has answered
+	searched    time.Time          // the last request that searches
 	pings       pingHistory
 	stopwatch   stopwatch
 	distrusted  time.Time      // when distrust was last called
@@ -99,12 +99,12 @@ func (n *neighbor) accepts(mac net.HardwareAddr) bool {
 }
 
 // join returns the request that is sent next, and the one before. The first caller has to send it.
-func (n *neighbor) join() (next, before *request, first bool) {
+func (n *neighbor) join() (next, before *neighborRequest, first bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	first = n.next == nil
 	if first {
-		n.next = &request{sent: make(chan struct{}), heard: make(chan struct{})}
+		n.next = &neighborRequest{sent: make(chan struct{}), heard: make(chan struct{})}
 	}
 	return n.next, n.last, first
 }
@@ -143,7 +143,7 @@ func (n *neighbor) begin(member bool) (to net.HardwareAddr) {
 }
 
 // abandon ends a request that could not be sent.
-func (n *neighbor) abandon(r *request, err error) {
+func (n *neighbor) abandon(r *neighborRequest, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r.err = err
@@ -153,7 +153,7 @@ func (n *neighbor) abandon(r *request, err error) {
 	if n.last == r {
 		n.last = nil
 	}
-	n.underWay = slices.DeleteFunc(n.underWay, func(u *request) bool { return u == r })
+	n.underWay = slices.DeleteFunc(n.underWay, func(u *neighborRequest) bool { return u == r })
 }
 
 // endSearch closes any broadcast that looks for a changed MAC. It reports whether one was open, and mac is the old MAC.
@@ -162,12 +162,12 @@ func (n *neighbor) endSearch(mac net.HardwareAddr, at time.Time) (inVain bool) {
 	defer n.mu.Unlock()
 	n.expire(at)
 	open := len(n.underWay)
-	n.underWay = slices.DeleteFunc(n.underWay, func(r *request) bool { return r.searches })
+	n.underWay = slices.DeleteFunc(n.underWay, func(r *neighborRequest) bool { return r.searches })
 	return len(n.underWay) < open && slices.Equal(mac, n.reply.mac)
 }
 
 // older returns the oldest request that is open at a time, or r if that is older. Both may be nil.
-func (n *neighbor) older(r *request, at time.Time) *request {
+func (n *neighbor) older(r *neighborRequest, at time.Time) *neighborRequest {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.expire(at)
@@ -178,7 +178,7 @@ func (n *neighbor) older(r *request, at time.Time) *request {
 }
 
 // answer records the answer to r, which may be another neighbor's request to the same host, or nil. The reader calls it.
-func (n *neighbor) answer(r *request, mac net.HardwareAddr, at time.Time) {
+func (n *neighbor) answer(r *neighborRequest, mac net.HardwareAddr, at time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.reply = reply{at: at, mac: mac, flushed: n.reply.flushed}
@@ -199,7 +199,7 @@ func (n *neighbor) answer(r *request, mac net.HardwareAddr, at time.Time) {
 
 // expire removes the requests that count as lost. n.mu is locked.
 func (n *neighbor) expire(now time.Time) {
-	n.underWay = slices.DeleteFunc(n.underWay, func(r *request) bool { return now.Sub(r.at) >= maxAnswer })
+	n.underWay = slices.DeleteFunc(n.underWay, func(r *neighborRequest) bool { return now.Sub(r.at) >= maxAnswer })
 }
 
 // unanswered reports whether no answer has arrived since the last request. n.mu is locked.

@@ -26,7 +26,7 @@ func TestRequestShared(t *testing.T) {
 		start := time.Now()
 		var askers sync.WaitGroup
 		var mu sync.Mutex
-		requests := map[*request]int{}
+		requests := map[*neighborRequest]int{}
 		for i := range 50 {
 			askers.Go(func() {
 				if i > 0 {
@@ -62,7 +62,7 @@ func TestRequestUnanswered(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		n := w.neighbors.of(peerHost, source)
 		start := time.Now()
-		var requests []*request
+		var requests []*neighborRequest
 		for i := range 6 {
 			e, err := w.neighbors.request(t.Context(), w.sender.budget.NoFrames(), n, 0)
 			require.NoError(t, err)

@@ -114,7 +114,7 @@ func (ns *neighbors) deliver(m message) {
 		return
 	}
 	senders := slices.DeleteFunc(slices.Clone(ns.at(m.Sender, m.Target)), func(n *neighbor) bool { return !n.accepts(m.MAC) })
-	var oldest *request
+	var oldest *neighborRequest
 	for _, n := range senders {
 		oldest = n.older(oldest, m.received)
 	}
@@ -138,7 +138,7 @@ func (ns *neighbors) deliverPing(p frame.Ping, in Inbound) {
 
 // request returns a request to n that was sent after the call began. Its answer may have been received already. The
 // rank is that of the first caller that shares it. The error may also be transient.
-func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neighbor, rank int) (*request, error) {
+func (ns *neighbors) request(ctx context.Context, res pace.Reservation, n *neighbor, rank int) (*neighborRequest, error) {
 	r, before, first := n.join()
 	if first {
 		if before != nil && !before.answered() {
@@ -170,7 +170,7 @@ func (ns *neighbors) requestOne(ctx context.Context, n *neighbor, rank int) erro
 	return err
 }
 
-func (ns *neighbors) reserveAndRequest(ctx context.Context, class pace.Class, n *neighbor, rank int) (*request, error) {
+func (ns *neighbors) reserveAndRequest(ctx context.Context, class pace.Class, n *neighbor, rank int) (*neighborRequest, error) {
 	res, err := ns.sender.reserve(ctx, pace.Demand{Class: class, Frames: 1})
 	if err != nil {
 		return nil, err

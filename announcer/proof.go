@@ -91,7 +91,7 @@ func (p *proof) recordClaim(c Claim) {
 	for _, s := range p.suspects {
 		if s.host.Has(c.MAC) {
 			s.news.Set()
-			s.had, p.result.Answered = s.had || direct, p.result.Answered || direct
+			s.hadAddress, p.result.Answered = s.hadAddress || direct, p.result.Answered || direct
 			inUse = inUse || direct && (s.kind == stranger || !c.Received.Before(p.deadline))
 		}
 	}
@@ -150,7 +150,7 @@ func (p *proof) noteRound(s *suspect, f finding) {
 func (p *proof) weakest() ProofBy {
 	var all []ProofBy
 	for _, s := range p.suspects {
-		if reason, _ := s.facts.Cleared(); s.had {
+		if reason, _ := s.facts.Cleared(); s.hadAddress {
 			all = append(all, ProofBy(reason)) // evidence.Reason and ProofBy have the same values
 		}
 	}

@@ -26,11 +26,11 @@ func (ns *neighbors) tryFilter(ctx context.Context, h Host) (answered bool) {
 		return false
 	}
 	n := ns.of(h, source)
-	if !n.hasItsAddress() && !ns.awaitRequest(ctx, n) {
+	if !n.hasItsAddress() && !ns.askAndWait(ctx, n) {
 		return false
 	}
 	for ns.sender.sendOne(ctx, pace.ProbeClass, ns.filterTest(n)) == nil && sleep(ctx, minRound) == nil {
-		if open, _ := filter.flushed(h.Addr, n.lastReply().flushed); open && !ns.awaitRequest(ctx, n) {
+		if open, _ := filter.flushed(h.Addr, n.lastReply().flushed); open && !ns.askAndWait(ctx, n) {
 			return false
 		}
 		if _, misses := filter.flushed(h.Addr, n.lastReply().flushed); misses == 0 || filter.drops() {
@@ -40,14 +40,14 @@ func (ns *neighbors) tryFilter(ctx context.Context, h Host) (answered bool) {
 	return false
 }
 
-// awaitRequest sends a request to a host, and reports whether it is answered.
-func (ns *neighbors) awaitRequest(ctx context.Context, n *neighbor) bool {
+// askAndWait sends a request to a host, and reports whether it is answered.
+func (ns *neighbors) askAndWait(ctx context.Context, n *neighbor) bool {
 	r, err := ns.requestAtLeisure(ctx, n)
 	return err == nil && sleepUntil(ctx, r.at.Add(maxAnswer), r.heard) == nil && r.answered()
 }
 
 // requestAtLeisure sends a request that leaves a budget to proofs and host checks first.
-func (ns *neighbors) requestAtLeisure(ctx context.Context, n *neighbor) (*request, error) {
+func (ns *neighbors) requestAtLeisure(ctx context.Context, n *neighbor) (*neighborRequest, error) {
 	return ns.reserveAndRequest(ctx, pace.ProbeClass, n, normalRank)
 }
 

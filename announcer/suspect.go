@@ -30,10 +30,10 @@ type suspect struct {
 	news     latest.Wake // set after its evidence may have been erased
 
 	// Guarded by proof.mu.
-	facts   *evidence.Suspect
-	wait    ProofWait // after its last round
-	had     bool      // it is an owner, or has answered for the address itself
-	resting bool      // it was cleared, and waits for the others
+	facts      *evidence.Suspect
+	wait       ProofWait // after its last round
+	hadAddress bool      // it is a previous owner, or has answered for the address itself
+	resting    bool      // it was cleared, and waits for the others
 
 	// The goroutine of the suspect owns all following fields.
 	witnesses *witnesses
@@ -44,7 +44,7 @@ type suspect struct {
 // add adds a suspect, whose facts the caller sets. p.mu is locked, or nothing else has p yet.
 func (p *proof) add(kind suspectKind, h Host) *suspect {
 	c, family := p.config, p.neighbors.family
-	s := &suspect{proof: p, kind: kind, host: h, had: kind == owner, news: latest.NewWake()}
+	s := &suspect{proof: p, kind: kind, host: h, hadAddress: kind == owner, news: latest.NewWake()}
 	s.witnesses = newWitnesses(p.neighbors, c.Witnesses, c.Source, h, s.excludes)
 	s.witnesses.otherWires = c.Others
 	named := kind == owner && !s.unknown() && family.has(c.Source)
@@ -75,14 +75,14 @@ func (s *suspect) excludes(mac net.HardwareAddr) bool {
 	defer s.proof.mu.Unlock()
 	return s.host.Has(mac) || slices.ContainsFunc(s.proof.suspects, func(o *suspect) bool {
 		reason, _ := o.facts.Cleared()
-		return o.had && o.host.Has(mac) && reason != evidence.LetGo
+		return o.hadAddress && o.host.Has(mac) && reason != evidence.LetGo
 	})
 }
 
 // follow probes the station until the proof ends, or returns the error that has to end it.
 func (s *suspect) follow(ctx context.Context) error {
 	p := s.proof
-	defer s.setHas(false)
+	defer s.setHasAddress(false)
 	s.progress = s.current()
 	if !s.pinger.off {
 		defer p.neighbors.countAnswers(p.config.Addr, s.pinger)()
@@ -205,7 +205,7 @@ func (s *suspect) conclude() finding {
 	s.progress = now
 	s.rounds.add(f, lost)
 	if f != inconclusive {
-		s.setHas(f == owned)
+		s.setHasAddress(f == owned)
 	}
 	unwitnessed := f == inconclusive && s.witnesses.exist() && !s.witnesses.answered(s.rounds.began)
 
@@ -226,16 +226,16 @@ func (s *suspect) conclude() finding {
 	return f
 }
 
-// setHas records whether the station has the address.
-func (s *suspect) setHas(has bool) {
+// setHasAddress records whether the station has the address.
+func (s *suspect) setHasAddress(has bool) {
 	switch {
-	case has && !s.rounds.has:
+	case has && !s.rounds.hasAddress:
 		s.proof.owned.Add(1)
-	case !has && s.rounds.has:
+	case !has && s.rounds.hasAddress:
 		s.proof.owned.Add(-1)
 		if s.neighbor != nil {
 			s.neighbor.released.Set(struct{}{})
 		}
 	}
-	s.rounds.has = has
+	s.rounds.hasAddress = has
 }

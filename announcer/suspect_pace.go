@@ -53,7 +53,7 @@ type roundHistory struct {
 	count, lost int       // all, and those in which a frame turned out to be lost
 	began       time.Time // the last one
 	answered    time.Time // the start of the last round with a claim that was not a switch's
-	has         bool      // the last finding was a claim
+	hasAddress  bool      // the last finding was a claim
 	silentSince time.Time // the start of the current run of unanswered rounds; zero: the last round had an answer
 	unsentSince time.Time // likewise for probes that could not be sent
 	fruitless   int       // inconclusive rounds in a row
@@ -135,10 +135,10 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 // ownedSpacing. That wait ends when the host releases another address, because its addresses often expire together.
 func (s *suspect) space(ctx context.Context, last time.Time) {
 	var released <-chan struct{}
-	if s.rounds.has && s.neighbor != nil {
+	if s.rounds.hasAddress && s.neighbor != nil {
 		_, released = s.neighbor.released.Get()
 	}
-	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.has && !s.pinger.stopped {
+	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.hasAddress && !s.pinger.stopped {
 		_ = sleepUntil(ctx, last.Add(s.ownedSpacing()), released)
 	}
 }
@@ -158,7 +158,7 @@ func (s *suspect) keepsAnswering() bool {
 	if s.kind != owner { // its release is proved by a silence, beside which some milliseconds do not matter
 		quickFor = min(quickFor, steadyAfter)
 	}
-	return quickFor > 0 && time.Since(s.proof.began) >= quickFor && s.rounds.has && s.rounds.fruitless == 0
+	return quickFor > 0 && time.Since(s.proof.began) >= quickFor && s.rounds.hasAddress && s.rounds.fruitless == 0
 }
 
 // rest waits until a time, or for a late answer of the station.

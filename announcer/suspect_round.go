@@ -94,7 +94,7 @@ func (s *suspect) extraTarget() net.HardwareAddr {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case s.unknown(), s.rounds.has, s.rounds.toBroadcast > 0, s.needsCopy():
+	case s.unknown(), s.rounds.hasAddress, s.rounds.toBroadcast > 0, s.needsCopy():
 	case p.claims == 0:
 		return frame.Broadcast
 	case s.host.Addr.Is6() && s.progress.LetGo == 0: // if it has lost its own address, only a probe to the multicast group reaches it
@@ -160,7 +160,7 @@ func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
 
 // rank returns the rank of the probes at the pacer.
 func (s *suspect) rank() int {
-	if s.rounds.has {
+	if s.rounds.hasAddress {
 		return ownedRank
 	}
 	return normalRank
@@ -182,7 +182,7 @@ func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.Hardwar
 // ask follows a probe with requests to the station and to a witness, until the station answers or the window ends.
 func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 	p, asked := s.proof, s.rounds.began
-	if s.rounds.has && !s.pinger.stopped && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
+	if s.rounds.hasAddress && !s.pinger.stopped && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
 		return nil
 	}
 	var heard <-chan struct{}

@@ -79,7 +79,7 @@ func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous s
 		if e.standby.vacancy.unwitnessed == 0 && !e.warnOfSize() {
 			e.log.Warn("not taking over without Consul, because no witness answers")
 		}
-		e.standby.awaitWitness()
+		e.standby.backOffUnwitnessed()
 	}
 }
 

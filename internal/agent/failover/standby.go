@@ -119,7 +119,7 @@ func (e *Elector) retryProof(ctx context.Context, previous station) bool {
 		return true
 	}
 	if !e.proveForBid(ctx, e.suspects(previous), time.Now()) {
-		e.standby.awaitWitness()
+		e.standby.backOffUnwitnessed()
 		return false
 	}
 	e.standby.vacancy.provedAt = time.Now()

@@ -91,8 +91,8 @@ func (s *standbyState) noteLoss(l Loss) {
 	}
 }
 
-// awaitWitness delays the next bid after a proof that did not end, twice as long as after the one before.
-func (s *standbyState) awaitWitness() {
+// backOffUnwitnessed delays the next bid after a proof that did not end, twice as long as after the one before.
+func (s *standbyState) backOffUnwitnessed() {
 	s.vacancy.unwitnessed = min(max(2*s.vacancy.unwitnessed, interval), longestRetry)
 	s.quietUntil, s.vacancy.silentSince = time.Now().Add(s.vacancy.unwitnessed), time.Time{}
 }

@@ -41,8 +41,8 @@ func (k hostKey) host() announcer.Host {
 	return announcer.Host{Addr: k.addr, MACs: peer.ParseMACs(strings.Fields(k.macs))}
 }
 
-// hostCheck is a check of a host that owns addresses for which this host is in line, or of a member ahead in that line.
-type hostCheck struct {
+// runningCheck is a check of a host that owns addresses for which this host is in line, or of a member ahead in that line.
+type runningCheck struct {
 	// Set when it starts, never changed.
 	key      hostKey
 	stop     context.CancelFunc
@@ -93,7 +93,7 @@ func checkedHost(r leasestate.Record, keys *leasestate.State, here peer.Local) a
 
 // checkOwner starts or updates the check of an owner's host.
 func (w *Watcher) checkOwner(key hostKey, s *stake) {
-	c := cmp.Or(w.running[key], &hostCheck{key: key, since: time.Now()})
+	c := cmp.Or(w.running[key], &runningCheck{key: key, since: time.Now()})
 	c.own(s.owned)
 	c.relaxed.Store(!s.close)
 	if c.stop == nil {
@@ -103,7 +103,7 @@ func (w *Watcher) checkOwner(key hostKey, s *stake) {
 }
 
 // start starts the goroutine of a check.
-func (w *Watcher) start(c *hostCheck) {
+func (w *Watcher) start(c *runningCheck) {
 	key, missed := c.key, w.missedOf(c.key.node)
 	halfway := func() {
 		if w.Halfway != nil && !c.relaxed.Load() {
@@ -147,12 +147,12 @@ const (
 )
 
 // needsMiss reports whether a VIP needs another miss of the dead host, or soon will.
-func (c *hostCheck) needsMiss(deadFor time.Duration) bool {
+func (c *runningCheck) needsMiss(deadFor time.Duration) bool {
 	return c.needed.Load() || deadFor < stealTime+time.Duration(len(*c.addrs.Load()))*stealPerAddress
 }
 
 // onMiss publishes until when the latest miss of the dead host counts.
-func (c *hostCheck) onMiss(until time.Time) {
+func (c *runningCheck) onMiss(until time.Time) {
 	c.needed.Store(false)
 	c.silent.Set(Miss{At: time.Now(), Until: until})
 }
@@ -178,7 +178,7 @@ func (w *Watcher) missedOf(node string) *atomic.Uint64 {
 }
 
 // witnessesOf returns the hosts whose answers prove that only the checked host is silent.
-func (w *Watcher) witnessesOf(c *hostCheck) announcer.Witnesses {
+func (w *Watcher) witnessesOf(c *runningCheck) announcer.Witnesses {
 	keys, _ := w.cluster.State()
 	here, _ := c.key.link.State()
 	return here.Witnesses(keys, announcer.Of(c.key.addr), c.key.node)
@@ -186,7 +186,7 @@ func (w *Watcher) witnessesOf(c *hostCheck) announcer.Witnesses {
 
 // canary returns an address that the host owns right now; it may have handed one over since the last
 // update. Each miss uses another one, because a host that lacks one may still serve the others.
-func (w *Watcher) canary(c *hostCheck) announcer.Canary {
+func (w *Watcher) canary(c *runningCheck) announcer.Canary {
 	keys, _ := w.cluster.State()
 	here, _ := c.key.link.State()
 	addrs, first := *c.addrs.Load(), int(max(c.missed.Load()-1, 0))
@@ -204,7 +204,7 @@ func (w *Watcher) canary(c *hostCheck) announcer.Canary {
 }
 
 // own replaces the addresses that the host owns.
-func (c *hostCheck) own(owned map[netip.Addr]*ownerSeen) {
+func (c *runningCheck) own(owned map[netip.Addr]*ownerSeen) {
 	other := func(addr netip.Addr) int {
 		if announcer.Of(addr) == announcer.Of(c.key.addr) {
 			return 0

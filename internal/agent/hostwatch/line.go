@@ -80,7 +80,7 @@ func (w *Watcher) allAheadDead(owner hostKey, addr netip.Addr, session string) b
 func (w *Watcher) checkAhead(key hostKey) (dead bool) {
 	c := w.ahead[key]
 	if c == nil {
-		c = &hostCheck{key: key, presumed: true}
+		c = &runningCheck{key: key, presumed: true}
 		c.own(nil)
 		w.start(c)
 		w.ahead[key] = c
@@ -92,7 +92,7 @@ func (w *Watcher) checkAhead(key hostKey) (dead bool) {
 
 // endUnusedAhead ends the checks of members ahead that the latest verdicts have not used.
 func (w *Watcher) endUnusedAhead() {
-	maps.DeleteFunc(w.ahead, func(_ hostKey, c *hostCheck) bool {
+	maps.DeleteFunc(w.ahead, func(_ hostKey, c *runningCheck) bool {
 		used := c.used
 		c.used = false
 		if !used {

@@ -41,11 +41,11 @@ type Prober struct {
 	log       hclog.Logger
 	reach     *reach
 
-	targets latest.Latest[map[filterCheckKey]target]
+	targets latest.Latest[map[filterCheckKey]filterTarget]
 	dropped latest.Latest[[]peer.Probes]
 
 	// Owned by Run.
-	filterChecks map[filterCheckKey]*filterCheck
+	filterChecks map[filterCheckKey]*filterResult
 	warned       map[warning]bool
 }
 
@@ -56,14 +56,14 @@ type filterCheckKey struct {
 	node, session string
 }
 
-// target is an owner to try.
-type target struct {
+// filterTarget is an owner to try.
+type filterTarget struct {
 	wire        link.Wire
 	filterCheck announcer.Trial
 }
 
-// filterCheck is what is known about an owner.
-type filterCheck struct {
+// filterResult is what is known about an owner.
+type filterResult struct {
 	due   time.Time // zero once it has answered both kinds of probe
 	found peer.Probes
 }
@@ -78,8 +78,8 @@ type warning struct {
 // NewProber returns a Prober for the addresses.
 func NewProber(m Member, addresses iter.Seq[Address], log hclog.Logger) *Prober {
 	return &Prober{
-		cluster: m, addresses: addresses, log: log, filterChecks: map[filterCheckKey]*filterCheck{}, warned: map[warning]bool{},
-		reach: &reach{member: m, log: log, inquiries: map[hold]*inquiry{}},
+		cluster: m, addresses: addresses, log: log, filterChecks: map[filterCheckKey]*filterResult{}, warned: map[warning]bool{},
+		reach: &reach{member: m, log: log, inquiries: map[heldAddress]*inquiry{}},
 	}
 }
 
@@ -97,7 +97,7 @@ func (p *Prober) Update() {
 		return
 	}
 	p.reach.update(keys, p.addresses)
-	targets := map[filterCheckKey]target{}
+	targets := map[filterCheckKey]filterTarget{}
 	for key, v := range p.lowestAddresses(keys) {
 		addr := v.Config.Addr()
 		here, _ := v.Link.State()
@@ -105,7 +105,7 @@ func (p *Prober) Update() {
 		t, possible := here.FilterCheck(keys, addr)
 		if possible && candidate && position < closeCheckers && v.Eligible && here.Up {
 			t.Pause = filterCheckPause
-			targets[key] = target{v.Link.Wire, t}
+			targets[key] = filterTarget{v.Link.Wire, t}
 		}
 	}
 	p.targets.Set(targets)
@@ -154,21 +154,21 @@ func (p *Prober) Run(ctx context.Context) {
 
 // follow schedules the new targets and forgets those that are gone. An owner that has answered is remembered for as long
 // as it is a member, so that a move back to it costs no frames.
-func (p *Prober) follow(targets map[filterCheckKey]target) {
+func (p *Prober) follow(targets map[filterCheckKey]filterTarget) {
 	keys, _ := p.cluster.State()
-	maps.DeleteFunc(p.filterChecks, func(key filterCheckKey, t *filterCheck) bool {
+	maps.DeleteFunc(p.filterChecks, func(key filterCheckKey, t *filterResult) bool {
 		_, wanted := targets[key]
 		return !wanted && (!t.due.IsZero() || keys == nil || keys.Members[key.node].Session != key.session)
 	})
 	for key := range targets {
 		if p.filterChecks[key] == nil {
-			p.filterChecks[key] = &filterCheck{due: time.Now().Add(filterCheckDelay)}
+			p.filterChecks[key] = &filterResult{due: time.Now().Add(filterCheckDelay)}
 		}
 	}
 }
 
 // next returns the filter check that is due first. The time is zero if there is none.
-func (p *Prober) next(targets map[filterCheckKey]target) (first filterCheckKey, at time.Time) {
+func (p *Prober) next(targets map[filterCheckKey]filterTarget) (first filterCheckKey, at time.Time) {
 	for _, key := range slices.SortedFunc(maps.Keys(targets), filterCheckKey.compare) {
 		due := p.filterChecks[key].due
 		if !due.IsZero() && (at.IsZero() || due.Before(at)) {
@@ -183,7 +183,7 @@ func (k filterCheckKey) compare(other filterCheckKey) int {
 }
 
 // try runs one filter check. One without a result changes no finding.
-func (p *Prober) try(ctx context.Context, key filterCheckKey, to target) {
+func (p *Prober) try(ctx context.Context, key filterCheckKey, to filterTarget) {
 	results, _ := to.wire.TryProbes(ctx, to.filterCheck) // an error leaves a result unknown, and the link reports it
 	t := p.filterChecks[key]
 	t.due = time.Now().Add(filterCheckRepeat)
@@ -198,7 +198,7 @@ func (p *Prober) try(ctx context.Context, key filterCheckKey, to target) {
 			log.Warn("the network drops probes: an owner answers pings, but no probe", "dropped", found.Kinds(), "cost", found.Cost())
 		}
 	case results.Broadcast == announcer.PassageOpen, results.Broadcast == announcer.PassageFiltered:
-		*t = filterCheck{}
+		*t = filterResult{}
 		log.Debug("an owner answers probes")
 	}
 }

@@ -45,36 +45,36 @@ type reach struct {
 	member Member
 	log    hclog.Logger
 
-	wanted latest.Latest[map[hold]Address]
+	wanted latest.Latest[map[heldAddress]Address]
 	found  latest.Latest[[]peer.Unreachable]
 
-	inquiries map[hold]*inquiry // owned by run; nil for a hold whose owner has answered
+	inquiries map[heldAddress]*inquiry // owned by run; nil for an address whose owner has answered
 }
 
-// hold is an address with the process that holds its lock.
-type hold struct {
+// heldAddress is an address with the process that holds its lock.
+type heldAddress struct {
 	addr          netip.Addr
 	node, session string
 }
 
-// inquiry is a hold whose owner has not answered for the address yet.
+// inquiry is a heldAddress whose owner has not answered for it yet.
 type inquiry struct {
-	hold
+	heldAddress
 	Address
 	began, due     time.Time
 	pinged         bool
 	rounds, misses int
 }
 
-// update chooses the holds to try. A record names previous owners until its holder has bound the address.
+// update chooses the addresses to try. A record names previous owners until its holder has bound the address.
 func (r *reach) update(keys *leasestate.State, addresses iter.Seq[Address]) {
-	wanted, node := map[hold]Address{}, r.member.Contact().Node
+	wanted, node := map[heldAddress]Address{}, r.member.Contact().Node
 	for v := range addresses {
 		name := v.Config.Addr().String()
 		l := keys.Locks[name]
 		served := l.Session != "" && l.Record.State == leasestate.RecordHeld && len(l.Record.Before) == 0 && !l.Record.Unbound
 		if served && !v.Config.Unbound && l.Record.Node != node && inquires(keys, name, node) && !peer.MayWait(keys, name) {
-			wanted[hold{v.Config.Addr(), l.Record.Node, l.Session}] = v
+			wanted[heldAddress{v.Config.Addr(), l.Record.Node, l.Session}] = v
 		}
 	}
 	r.wanted.Set(wanted)
@@ -94,7 +94,7 @@ func inquires(keys *leasestate.State, name, node string) bool {
 	return ahead < closeCheckers
 }
 
-// run tries the holds until ctx ends.
+// run tries the addresses until ctx ends.
 func (r *reach) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		wanted, changed := r.wanted.Get()
@@ -120,14 +120,14 @@ func (r *reach) run(ctx context.Context) {
 	}
 }
 
-// follow adds the new holds and forgets those that have ended. It returns the inquiries by address.
-func (r *reach) follow(wanted map[hold]Address) (open []*inquiry) {
-	maps.DeleteFunc(r.inquiries, func(h hold, _ *inquiry) bool { return wanted[h].Config == nil })
+// follow opens an inquiry for each new holder, and forgets former holders. It returns the inquiries by address.
+func (r *reach) follow(wanted map[heldAddress]Address) (open []*inquiry) {
+	maps.DeleteFunc(r.inquiries, func(h heldAddress, _ *inquiry) bool { return wanted[h].Config == nil })
 	now := time.Now()
 	for h, v := range wanted {
 		q, known := r.inquiries[h]
 		if !known {
-			q = &inquiry{hold: h, began: now, due: now.Add(filterCheckDelay)}
+			q = &inquiry{heldAddress: h, began: now, due: now.Add(filterCheckDelay)}
 			r.inquiries[h] = q
 		}
 		if q != nil {
@@ -197,7 +197,7 @@ func (r *reach) ping(ctx context.Context, fresh []*inquiry) {
 		case answered[i] == nil:
 			q.due = time.Now().Add(reachRepeat)
 		case answered[i]():
-			r.inquiries[q.hold] = nil
+			r.inquiries[q.heldAddress] = nil
 		default:
 			q.pinged = true
 		}
@@ -213,7 +213,7 @@ func (r *reach) ask(ctx context.Context, q *inquiry) {
 	q.rounds++
 	switch result {
 	case announcer.PassageOpen:
-		r.inquiries[q.hold] = nil
+		r.inquiries[q.heldAddress] = nil
 	case announcer.PassageDropped:
 		q.misses = min(q.misses+1, reachMisses)
 	}
