@@ -149,7 +149,9 @@ func (h *hostCheck) once(ctx context.Context, iv *interval) error {
 	}
 	asked := pinged || !iv.unsent
 	h.judge.Asked(heartbeat.Round{Began: iv.began, Sent: asked, ByARP: iv.followUp == byARP && !iv.unsent})
-	if h.judge.State().Dead() { // look early for a ping's answer, which wakes nobody: if the host is back, the caller must announce
+	// A host that counts as dead may come back, and the caller must then announce its addresses at once. The answer to a ping
+	// wakes no goroutine, so look for it early.
+	if h.judge.State().Dead() {
 		h.awaitAnswer(ctx, iv, iv.began.Add(minRound))
 	}
 	for _, part := range []time.Duration{iv.length / 2, iv.length} {

@@ -110,8 +110,8 @@ func (p *proof) maybeSwitch(c Claim) bool {
 	return c.Indirect && (p.judge.Distinct || drawn)
 }
 
-// settle reports whether s is cleared, and may stop probing. The last suspect to stop ends the proof, unless a claim has
-// erased the evidence of others meanwhile. It then wakes those.
+// settle is called between the rounds of s. It reports whether s is cleared, and may rest instead of probing. When all suspects
+// rest, it ends the proof. But a claim may have erased the evidence of a resting suspect. Then it wakes that suspect instead.
 func (p *proof) settle(s *suspect) (rests bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -79,7 +79,9 @@ func (r *receiver) readFrames(ctx context.Context, deliver func(message)) error 
 		if r.ignores(m) {
 			return
 		}
-		if m.AnswersProbe() && IsStation(m.MAC) { // before hear, or a host check could take the frame for a direct one
+		// A switch may have answered the probe in a dead host's name. Note that before hear reports the frame, or a host check
+		// could take it for the host's own.
+		if m.AnswersProbe() && IsStation(m.MAC) {
 			r.indirect.add(m.MAC, m.received)
 		}
 		if !m.AnswersProbe() || m.Sender.Is4() { // with IPv6 such an answer follows a broadcast, and a switch may send it for a dead host

@@ -24,7 +24,7 @@ const (
 type suspect struct {
 	proof    *proof
 	kind     suspectKind
-	host     Host      // without the MACs of this host; without any, the station is unknown
+	host     Host      // our own MACs are left out; if no MAC remains, the station is unknown
 	neighbor *neighbor // nil: it cannot be asked for its own address
 	pinger   *pinger
 	news     latest.Wake // set after its evidence may have been erased
@@ -87,9 +87,10 @@ func (s *suspect) follow(ctx context.Context) error {
 	if !s.pinger.off {
 		defer p.neighbors.countAnswers(p.config.Addr, s.pinger)()
 	}
-	if !s.pinger.off && p.capped() { // ping now: the owner may let go while the first round waits for the budget
+	// Under max_arp_rate the first round may wait long for its frames. Ping now, while the owner may still have the address.
+	if !s.pinger.off && p.capped() {
 		s.awaitPingsEnd(ctx, time.Now().Add(2*steadyAfter))
-		s.pinger.stopped = false // no false alarm: ARP has not yet shown that the owner has the address
+		s.pinger.stopped = false // pings that end before the first probe must not count as a false alarm
 	}
 	for ctx.Err() == nil {
 		if err := s.round(ctx); err != nil {
@@ -126,7 +127,7 @@ func (s *suspect) report() (cleared bool) {
 		own, echoed, heard := n.lastReply(), later(n.lastSeen(), s.pinger.timed().measured), s.witnesses.lastHeard(s.host)
 		trusted, needed := n.trustedFrom(), s.neededAnswers()
 		if !s.reached(own.flushed) {
-			own.flushed = time.Time{} // the answer shows that the station lives, but confirms no probe
+			own.flushed = time.Time{} // a source filter may have dropped the probe, so the answer only shows that the station lives
 		}
 		p.locked(func() {
 			s.facts.Distrust(p.at(trusted))
@@ -143,7 +144,8 @@ func (s *suspect) report() (cleared bool) {
 	return cleared
 }
 
-// reportAll is report, after the reader has caught up. If it does not, a claim may wait unread, and the result is false.
+// reportAll waits until the frames that have arrived are read, and then calls report. It returns false if the reader is still
+// behind: a claim may then wait unread.
 func (s *suspect) reportAll(ctx context.Context) (read bool) {
 	p, now := s.proof, time.Now()
 	read, _ = p.receiver.awaitRead(ctx, now)
@@ -199,7 +201,7 @@ func (s *suspect) conclude() finding {
 	p, now := s.proof, s.current()
 	f := findingOf(s.progress, now)
 	lost := s.refutedBy(f)
-	if f == owned && lost > 1 && s.neighbor != nil {
+	if f == owned && lost > 1 && s.neighbor != nil { // several probes in a row were lost, as behind a limit on the rate of ARP
 		s.neighbor.distrust()
 	}
 	s.progress = now

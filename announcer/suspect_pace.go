@@ -33,7 +33,7 @@ const (
 	inconclusive finding = iota // nothing
 	owned                       // a claim
 	released                    // an answer for the station's own address only
-	silent                      // a silent probe that counts
+	silent                      // an unanswered probe that counts towards a silence
 )
 
 func findingOf(before, after evidence.Progress) finding {
@@ -50,14 +50,14 @@ func findingOf(before, after evidence.Progress) finding {
 
 // roundHistory is what a suspect remembers of its rounds, to plan the next one.
 type roundHistory struct {
-	count, lost int       // all, and those in which a frame turned out to be lost
-	began       time.Time // the last one
+	count, lost int       // all rounds, and those in which a frame turned out to be lost
+	began       time.Time // the start of the last round
 	answered    time.Time // the start of the last round with a claim that was not a switch's
 	hasAddress  bool      // the last finding was a claim
 	silentSince time.Time // the start of the current run of unanswered rounds; zero: the last round had an answer
 	unsentSince time.Time // likewise for probes that could not be sent
 	fruitless   int       // inconclusive rounds in a row
-	quick       int       // how many more follow without a pause
+	quick       int       // how many more silent rounds follow without a pause
 	toBroadcast int       // findings until the next broadcast
 	ticket      uint64    // the place in the queue of the budget, kept while the evidence grows; 0: none
 }
@@ -116,13 +116,13 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*s.ownedSpacing())))
 	case p.capped() && p.strangerAnswers():
 		_ = sleepUntil(ctx, began.Add(cappedStrangerPause), nil)
-	case !s.rounds.silent():
-	case lack.Probes > 0:
+	case !s.rounds.silent(): // the station has answered, so only the spacing below applies
+	case lack.Probes > 0: // the silence needs more probes
 		s.rest(ctx, began.Add(s.rounds.spacing(lack.Probes, until.Sub(began), p.capped())))
-	case p.capped(), s.unknown() && claimed: // only wait: another round would use the budget, or make a switch answer again
+	case p.capped(), s.unknown() && claimed: // all probes are sent, and another would use the budget or make a switch answer again
 		s.rest(ctx, until)
 		s.reportAll(ctx)
-	default: // a last round finds a host that has stalled for longer than assumed
+	default: // all probes are sent, but one more at the end finds a host that has stalled for longer than assumed
 		s.rest(ctx, until.Add(-answerWindow))
 	}
 	s.space(ctx, began)
@@ -155,7 +155,7 @@ func (s *suspect) ownedSpacing() time.Duration {
 // keepsAnswering reports whether the station has claimed the address in the last round, later than a killed owner's kernel could.
 func (s *suspect) keepsAnswering() bool {
 	quickFor := s.proof.config.Lifetime
-	if s.kind != owner { // its release is proved by a silence, beside which some milliseconds do not matter
+	if s.kind != owner { // only a long silence can clear such a station, so quick probes would gain little
 		quickFor = min(quickFor, steadyAfter)
 	}
 	return quickFor > 0 && time.Since(s.proof.began) >= quickFor && s.rounds.hasAddress && s.rounds.fruitless == 0
@@ -168,7 +168,7 @@ func (s *suspect) rest(ctx context.Context, until time.Time) {
 		_, replied = s.neighbor.replied.Get()
 	}
 	if deadline := s.proof.deadline; s.rounds.fruitless > 0 && s.rounds.began.Before(deadline) && deadline.Before(until) {
-		until = deadline // from then on rounds need no witness
+		until = deadline // no witness has answered, but a round after the deadline counts without one
 	}
 	if time.Now().Before(until) && !s.answeredSince(s.rounds.began) {
 		s.awaitAnswer(ctx, replied, until)

@@ -34,7 +34,7 @@ type pinger struct {
 
 	seen    int64     // the count of answers when the last wait ended
 	stopped bool      // the last wait ended because answers were missing
-	steady  time.Time // since when there was no false alarm
+	steady  time.Time // the last false alarm, or the start of the first wait
 	last    time.Time // when an answer was seen last
 
 	falseAlarms int // each doubles the number of missing answers that end a wait
@@ -94,7 +94,7 @@ func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarm
 func (g *pinger) owned(now time.Time) {
 	switch {
 	case g.stopped && g.last.Sub(g.steady) >= ownedPause:
-		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // a rare false alarm is loss, and must not add up to "drops pings"
+		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // pings had worked for long, so this is a chance loss: do not add it up
 	case g.stopped:
 		g.falseAlarms, g.steady = g.falseAlarms+1, now
 	case g.steady.IsZero():
@@ -123,8 +123,8 @@ func (g *pinger) hint() hint {
 	return noHint
 }
 
-// ping pings the address, if the station is pinged. A silent host is pinged even if it seemed to drop that: its answers
-// may only have been late, and one of them refutes its silence.
+// ping pings the address, unless pings are off or the host seems to drop them. While such a host is silent, it is pinged anyway:
+// its answers may only have been late, and a single one shows that it lives.
 func (s *suspect) ping() {
 	if p, g := s.proof, s.pinger; !g.dropped() || !g.off && s.rounds.silent() {
 		sequence := p.sender.nextSequence()

@@ -19,7 +19,7 @@ const (
 	// witnessDelay is how long a round waits for a host that was not silent before, until it asks a witness.
 	witnessDelay = 2 * time.Millisecond
 
-	// One in broadcastRounds rounds with a finding is also broadcast.
+	// An unknown station may have the address too, so one round in broadcastRounds is also broadcast. Inconclusive rounds do not count.
 	broadcastRounds = 4
 
 	// recheckBurst is how many broadcasts a round of a recheck has, minRound apart.
@@ -29,7 +29,8 @@ const (
 	maxUnsent = time.Second
 )
 
-// round probes the station once, within the budget. A silent suspect first acquires the silentRounds semaphore.
+// round probes the station once, within the budget. If the station is silent, the round first waits for a place in silentRounds,
+// which limits how many such rounds run at once.
 func (s *suspect) round(ctx context.Context) error {
 	p := s.proof
 	if s.rounds.silent() {
@@ -48,7 +49,7 @@ func (s *suspect) round(ctx context.Context) error {
 		return err
 	}
 	defer res.Release()
-	if s.report() { // by a late answer to the last round
+	if s.report() { // a late answer to the last round has cleared the station
 		return nil
 	}
 	s.rounds.began = time.Now()
@@ -97,13 +98,14 @@ func (s *suspect) extraTarget() net.HardwareAddr {
 	case s.unknown(), s.rounds.hasAddress, s.rounds.toBroadcast > 0, s.needsCopy():
 	case p.claims == 0:
 		return frame.Broadcast
-	case s.host.Addr.Is6() && s.progress.LetGo == 0: // if it has lost its own address, only a probe to the multicast group reaches it
+	case s.host.Addr.Is6() && s.progress.LetGo == 0: // the host may have lost its own address, and then hears only the multicast group
 		return s.target()
 	}
 	return nil
 }
 
-// needsCopy reports whether a source filter drops the probes. With IPv6 they come from this host's own address anyway.
+// needsCopy reports whether a source filter drops the probes, so that each must be repeated from this host's own address.
+// With IPv6 they come from that address anyway.
 func (s *suspect) needsCopy() bool { return !s.unknown() && s.proof.sender.filter.drops() }
 
 // reached reports whether a probe that was sent at a time has passed all source filters, as far as this Wire can tell.

@@ -33,7 +33,8 @@ const (
 
 // runBid binds the address if a proof shows that the previous owner has released it, and nobody answers or objects meanwhile.
 func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous station, own signal) {
-	if !e.heardInTime(ctx, keys, previous) { // this host could not win, and its bids would keep the others from bidding
+	// If this host's port is too congested for it to win, its bids would only keep the others from bidding.
+	if !e.heardInTime(ctx, keys, previous) {
 		e.standby.quietUntil = time.Now().Add(busyPause)
 		return
 	}
@@ -75,7 +76,7 @@ func (e *Elector) runBid(ctx context.Context, keys *leasestate.State, previous s
 		e.standby.watch.backoff = min(max(2*e.standby.watch.backoff, bindWithin), 2*interval)
 		e.standby.keepQuiet(time.Now().Add(e.standby.watch.backoff))
 	case e.standby.excluded.vetoed, ctx.Err() == context.Canceled:
-	case e.standby.ownerLost() && !time.Now().Before(e.standby.quietUntil):
+	case e.standby.ownerLost() && !time.Now().Before(e.standby.quietUntil): // nobody has objected, but the bid did not complete
 		if e.standby.vacancy.unwitnessed == 0 && !e.warnOfSize() {
 			e.log.Warn("not taking over without Consul, because no witness answers")
 		}
@@ -101,10 +102,11 @@ func (e *Elector) stillDead(previous station) bool {
 	return s.Dead == previous.node && time.Now().Before(s.DeadUntil)
 }
 
-// proveForBid is prove, but lets an unknown owner pause for as long as a known one. A proof gives it only the shortest pause, so
-// the proof is repeated. The keys name no owner if they were last read while the lock was free, deleted or hidden.
+// proveForBid is prove for a bidder, which may not know the previous owner: the keys name none if they were last read while the
+// lock was free, deleted or hidden. One proof lets an unknown owner stall only briefly. So the proof is repeated until that owner
+// has been silent for as long as a known one must be.
 //
-// The pause counts from silentSince, unless that is zero. Few addresses bid at a time, and they need not each wait it out in turn.
+// The silence counts from silentSince, unless that is zero. Only a few addresses bid at a time, and otherwise each would wait anew.
 func (e *Elector) proveForBid(ctx context.Context, suspects []string, silentSince time.Time) bool {
 	const unknown, lateAnswer = "", announcer.UnmeasuredSilence / 2
 	pauseEnd := cmp.Or(silentSince, time.Now()).Add(e.address.LocalState().Pause + lateAnswer)
@@ -141,7 +143,7 @@ func (e *Elector) canProve(keys *leasestate.State, owner station) bool {
 }
 
 // repeatBid repeats a bid until it has been heard often enough, no other bid goes on, and the proof is complete. It returns
-// when the last signal was sent, and false as soon as the bid is lost.
+// the time of the last signal, or false as soon as the bid is lost.
 func (e *Elector) repeatBid(ctx context.Context, s signal, previous station, proved <-chan bool) (lastSent time.Duration, won bool) {
 	queues := flush{elector: e, stations: e.witnesses()}
 	// The previous owner may have left the cluster, and yet be the only host that answers.
@@ -226,7 +228,7 @@ func (e *Elector) bidStands(ctx context.Context) bool {
 		case c := <-e.claims.Claims():
 			e.onClaim(ctx, c)
 		default:
-			if !read {
+			if !read { // the reader is behind, and an objection may wait unread
 				e.standby.keepQuiet(time.Now().Add(bindWithin))
 			}
 			return ctx.Err() == nil && e.standby.ownerLost() && !e.standby.excluded.vetoed && time.Now().After(e.standby.quietUntil)
@@ -255,7 +257,7 @@ func (e *Elector) suspects(previous station) []string {
 			nodes = append(nodes, node)
 		}
 	}
-	// The keys may have been stale for seconds before this host noticed that it lacks Consul.
+	// A member may have taken the lock seconds before this host noticed the outage. Then only its signal has told of that.
 	if last := e.standby.last.holder; last != "" && !slices.Contains(nodes, last) {
 		nodes = append(nodes, last)
 	}

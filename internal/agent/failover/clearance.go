@@ -20,8 +20,8 @@ const (
 	holderSpacing  = time.Millisecond
 	holderInterval = 200 * time.Millisecond
 	holderValid    = 3 * holderQuiet / 4
-	// While a stand-in answers each signal with one of its own, a single signal in each waitingInterval is enough. Without any, a
-	// standby might free the lock as a [staleLock].
+	// While a stand-in answers each signal with one of its own, the holder signals only once in each waitingInterval. If it
+	// sent none, a standby might free the lock as a [staleLock].
 	waitingInterval = 3 * holderInterval
 	// standInProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
 	standInProbes = 100
@@ -44,7 +44,7 @@ type Clearance struct {
 	found         station                    // the latest member that was found to serve; its further signals may get lost
 	serving       station                    // the latest signal that a member serves, unless a member has stopped since
 	stopped       station                    // the latest member that has signalled that it has stopped
-	waited        bool                       // a member that answers has had the time to signal
+	waited        bool                       // one wait is over, in which a member whose kernel answers could have signalled too
 	searchedAt    time.Time                  // when the search began that found no stand-in
 	blocks        func(announcer.Claim) bool // see [Takeover]; nil once the clearance is granted
 	signals       link.SignalListener
@@ -123,7 +123,7 @@ func (c *Clearance) Recheck(freeSince time.Time) {
 	}
 	c.stopRepeating()
 	c.running.Wait()
-	c.messenger.onlyUnicast = true // after the proof, a switch's answer would pass for a claim
+	c.messenger.onlyUnicast = true // a switch may answer a broadcast, and after the proof that would pass for a claim
 	if !c.Valid() {
 		c.cancel()
 	} else if _, served := c.findStandIn(); served {
@@ -216,7 +216,8 @@ func (s *standInSearch) listen(ctx context.Context, sent int) (enough bool) {
 }
 
 // catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses on a busy host,
-// the reader falls behind. The answers to further signals would keep it there, and so would hundreds of goroutines that poll it.
+// the reader falls behind. Further signals would draw more answers for it to read, so none is sent. Hundreds of goroutines that
+// poll the reader would slow it too, so one address polls at a time.
 func (c *Clearance) catchUp() (read bool) {
 	e := c.elector
 	if e.link.Wire.CatchUp(c.Context, e.addr) {
@@ -291,7 +292,8 @@ func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
 	e := c.elector
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
 	if last, _ := e.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
-		return !previous || !c.handover // a keeper that hands over has got the lock back since its signal
+		// This member has served without the lock. If it has handed the lock to this host since, it is an ordinary previous owner.
+		return !previous || !c.handover
 	}
 	node := e.identify(mac).node
 	return !previous && node != "" && !(c.waited && e.reportsProgram(node))
@@ -328,7 +330,7 @@ func (c *Clearance) repeat(ctx context.Context) {
 		}
 		switch now := cluster.Now(); {
 		case now < asked:
-		case cluster.answers(asked, 0): // the signals must not wait; a later round sees the answer
+		case cluster.answers(asked, 0): // do not block, or the next signal would be late; a later round sees the answer
 			asked = now.Truncate(interval) + interval // aligned, so that all addresses share one request
 		case now > asked+interval:
 			c.cancel()

@@ -9,8 +9,8 @@ import (
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
-// cutOffAfter is longer than the second for which [link.Link.Deaf] counts an answer. A standby that still hears a witness has
-// then heard it during the owner's silence.
+// cutOffAfter is how long an owner's link must be silent before its group asks for offers. [link.Link.Deaf] remembers an answer
+// for only a second. So a standby that is not deaf by then has heard a witness while the owner heard none.
 const cutOffAfter = 1500 * time.Millisecond
 
 // inGroup reports whether this host is fit for the address and can serve its whole group. It also returns where the
@@ -48,7 +48,8 @@ func (e *Elector) hearsOnOtherLinks(ctx context.Context, keys *leasestate.State)
 // hearsAgain reports whether a witness answers on another link of the group that still counts as silent. An owner asks before it
 // accepts an offer, because the standby may be the first to notice that a stall has ended.
 //
-// It is also true of a pair's silent link without a witness. Neither host can tell a stall from a dead port there, so nothing moves.
+// If two hosts are each other's only witness on the silent link, neither can tell a stall from a dead port. The result is then
+// true as well, so that nothing moves.
 func (e *Elector) hearsAgain(ctx context.Context, keys *leasestate.State) bool {
 	return slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.SilentSince().IsZero() && !l.Deaf(ctx, keys) })
 }

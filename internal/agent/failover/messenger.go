@@ -42,10 +42,10 @@ const fewContenders = 8
 type messenger struct {
 	elector *Elector
 	sentAt  time.Time
-	holder  net.HardwareAddr // has signalled last that it has the lock; it may have joined since the keys were read
-	senders []station        // of signals, the latest first; the keys may not list them for the address
+	holder  net.HardwareAddr // the last member to signal that it has the lock; it may have joined since the keys were read
+	senders []station        // the hosts that have signalled, the latest first; the keys may not list them for the address
 
-	unverified   net.HardwareAddr // named in an answer that may be a switch's, and has not answered itself; or nil
+	unverified   net.HardwareAddr // a host in whose name a switch may have answered, until it answers itself; or nil
 	unverifiedAt time.Time
 	onlyUnicast  bool
 
@@ -77,12 +77,13 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 	if time.Since(m.unverifiedAt) >= unicastTime {
 		m.unverified = nil
 	}
-	if m.unverified == nil && !m.onlyUnicast { // else the switch's answers would keep a proof from ending
+	if m.unverified == nil && !m.onlyUnicast { // a switch that answers each broadcast would keep a proof from ending
 		err = e.link.Wire.SendSignal(ctx, e.addr, s.encode())
 	}
 	for _, mac := range m.recipients(members) {
 		err = errors.Join(err, e.link.Wire.SendSignalTo(ctx, e.addr, s.encode(), mac))
-		if s.kind.needsAnswer() && bytes.Equal(mac, m.unverified) && !e.link.Wire.Copies(e.addr) { // a copy is such a request
+		// A switch may answer probes in the recipient's name, so also send a request. Behind a source filter, the signal's copy is one.
+		if s.kind.needsAnswer() && bytes.Equal(mac, m.unverified) && !e.link.Wire.Copies(e.addr) {
 			err = errors.Join(err, m.request(ctx, mac))
 		}
 	}

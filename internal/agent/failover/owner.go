@@ -21,14 +21,14 @@ type ownerState struct {
 	lockless    bool      // it served without the lock at the last step
 	firstIndex  uint64    // of the lock when that began
 	lastIndex   uint64    // of the lock, as Consul shows it now
-	lastIndexAt time.Time // since when; zero while Consul does not answer
+	lastIndexAt time.Time // when Consul first showed lastIndex; zero while Consul does not answer
 
 	splitBrain splitBrainState
 }
 
 // stepOwner is the step of a host that has bound the address.
 func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) time.Duration {
-	if s.InDoubt { // this host yields to any rival, and a signal could make that rival yield too
+	if s.InDoubt { // this host is cut off and will yield to any rival, so it sends no signal that could make the rival yield too
 		return interval
 	}
 	if e.owner.splitBrain.goesOn() {
@@ -45,7 +45,9 @@ func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) tim
 		}
 		e.sendAsOwner(ctx, own) // do not wait for Consul first: another member may have the lock already
 	}
-	silent := e.cluster.leaderSilent() // read before lacksConsul asks again, or the keys of a slow Consul would never be checked
+	// A slow Consul answers each request late, so it seems silent whenever lacksConsul has just asked. Look before that, or
+	// checkLock would never use its keys.
+	silent := e.cluster.leaderSilent()
 	noConsul := e.cluster.lacksConsul(failing || s.Keeping || own.unfit && e.owner.signalledAt.IsZero())
 	if err := e.checkLock(s, silent); err != nil {
 		e.address.GiveWay(ctx, err, false)
@@ -105,10 +107,10 @@ func (e *Elector) onOwnerSignal(ctx context.Context, s LocalState, from station)
 	case kindServing, kindGiveWay:
 		e.onRivalSignal(ctx, s, from)
 	case kindStopped:
-		if from.node != "" && from.at.Sub(s.Since) > maxAge { // else it is the previous owner
+		if from.node != "" && from.at.Sub(s.Since) > maxAge { // the member has served beside this host; an earlier signal is the previous owner's
 			e.noteRival(from)
 		}
-	case kindHolding:
+	case kindHolding: // a new holder of the lock looks for a stand-in, so make the next signal due
 		if time.Since(e.owner.signalledAt) > answerTime {
 			e.owner.signalledAt = time.Time{}
 		}

@@ -19,7 +19,7 @@ func (e *Elector) reportsProgram(node string) bool {
 }
 
 // rivalIsProgram reports whether the rival's claims are another program's: its key says so, and only its kernel has answered our
-// last signal. A member that has just stood in may have a dead process instead.
+// last signal. A stand-in whose process has just died looks the same, so a recent stand-in does not count.
 func (e *Elector) rivalIsProgram(s LocalState) bool {
 	b, last := e.owner.splitBrain, e.ownerSignal
 	onlyKernel := b.rival.said == (signal{}) && !e.owner.signalledAt.IsZero() && b.lastClaim.After(b.firstClaim)
@@ -43,7 +43,8 @@ func (e *Elector) isProgram(mac net.HardwareAddr) bool {
 	return p != nil && p.node == e.identify(mac).node && e.reportsProgram(p.node)
 }
 
-// forgetProgram withdraws that finding if the member signals: it may be about to stand in.
+// forgetProgram handles a signal of a member whose claims were taken for another program's. Its agent may be about to stand in,
+// so its claims count as the agent's again.
 func (e *Elector) forgetProgram(from station) {
 	if p := e.program.Load(); p != nil && p.node == from.node {
 		e.program.Store(nil)

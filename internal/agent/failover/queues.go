@@ -15,7 +15,7 @@ import (
 //
 //  1. A station has answered a request that was sent behind the signals. Of two contenders, the one whose signals reached
 //     the switch later has then heard the other one.
-//  2. No other member has bid lately. One that should yield may not have heard of that yet. It signals until it yields or
+//  2. No other member has bid lately. A losing bidder may not have heard the winner yet. It signals until it yields or
 //     binds the address, and then says at once that it serves.
 
 const (

@@ -43,7 +43,8 @@ func (l *staleLock) noteSignal(from station, holder string, index uint64, period
 // is when the address was last heard.
 func (e *Elector) stepStaleLock(ctx context.Context, keys *leasestate.State, s LocalState, answered time.Time) time.Duration {
 	l, lock, period := &e.staleLock, keys.Locks[e.name], e.cluster.period()
-	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load() // the keys may lag behind a steal
+	// Just after this host has stolen the lock, the keys may still name the victim. An open Clearance shows that they are behind.
+	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load()
 	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.DeadMan+4*period {
 		*l = staleLock{}
 		return idle

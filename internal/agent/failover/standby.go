@@ -129,7 +129,8 @@ func (e *Elector) retryProof(ctx context.Context, previous station) bool {
 // watch points the host check at the owner. This host's position in the ranking decides how often it checks.
 func (e *Elector) watch(keys *leasestate.State, owner string) {
 	if before, _ := e.Watched(); before != owner {
-		e.standby.noteGone(before) // a low-ranked host checks rarely, and may hear the new owner before it finds the old one dead
+		// The owner has changed. A low-ranked host checks rarely, and may hear the new owner before it finds the old one dead.
+		e.standby.noteGone(before)
 	}
 	position := int64(keys.Ahead(e.name, e.cluster.locks.Node(), func(node string) bool { return node == owner || e.standby.excluded.gone[node] }))
 	if e.position.Swap(position) != position {

@@ -46,7 +46,7 @@ type runningCheck struct {
 	// Set when it starts, never changed.
 	key      hostKey
 	stop     context.CancelFunc
-	presumed bool // it began when the host may have been dead already
+	presumed bool // the host may have died before the check began, so it can be found dead without ever being heard
 
 	state   latest.Latest[announcer.HostState] // set by the check's goroutine
 	silent  latest.Latest[Miss]                // set by the check's goroutine
@@ -59,7 +59,7 @@ type runningCheck struct {
 	owned map[netip.Addr]*ownerSeen
 	dead  time.Time // when it counted as dead, or zero
 	since time.Time // when the check began or the host was heard again; of a dead host, when it was heard last
-	used  bool      // of a member ahead: a verdict depends on it
+	used  bool      // the host is ahead in line behind a dead owner, and this check is still needed to decide who steals
 }
 
 // ownerKey returns the key, without settings, for a lock's owner. It is zero for this host or one it cannot check.
