@@ -220,7 +220,7 @@ func spacingAfter(gap time.Duration) time.Duration {
 
 // bidStands handles all frames that have arrived, and reports whether the bid still stands.
 func (e *Elector) bidStands(ctx context.Context) bool {
-	read := e.link.Wire.CatchUp(ctx, e.addr)
+	read := e.wire().CatchUp(ctx)
 	for {
 		select {
 		case h := <-e.signals.C():

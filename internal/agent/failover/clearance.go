@@ -220,7 +220,7 @@ func (s *standInSearch) listen(ctx context.Context, sent int) (enough bool) {
 // poll the reader would slow it too, so one address polls at a time.
 func (c *Clearance) catchUp() (read bool) {
 	e := c.elector
-	if e.link.Wire.CatchUp(c.Context, e.addr) {
+	if e.wire().CatchUp(c.Context) {
 		return true
 	}
 	ctx, cancel := context.WithDeadline(c.Context, c.messenger.sentAt.Add(waitingInterval))
@@ -230,7 +230,7 @@ func (c *Clearance) catchUp() (read bool) {
 	}
 	defer e.cluster.polling.Release(1)
 	for !read && ctx.Err() == nil {
-		read = e.link.Wire.CatchUp(ctx, e.addr)
+		read = e.wire().CatchUp(ctx)
 	}
 	return read
 }

@@ -78,12 +78,12 @@ func (m *messenger) sendTo(ctx context.Context, s signal, members []net.Hardware
 		m.unverified = nil
 	}
 	if m.unverified == nil && !m.onlyUnicast { // a switch that answers each broadcast would keep a proof from ending
-		err = e.link.Wire.SendSignal(ctx, e.addr, s.encode())
+		err = e.wire().SendSignal(ctx, e.addr, s.encode())
 	}
 	for _, mac := range m.recipients(members) {
-		err = errors.Join(err, e.link.Wire.SendSignalTo(ctx, e.addr, s.encode(), mac))
+		err = errors.Join(err, e.wire().SendSignalTo(ctx, e.addr, s.encode(), mac))
 		// A switch may answer probes in the recipient's name, so also send a request. Behind a source filter, the signal's copy is one.
-		if s.kind.needsAnswer() && bytes.Equal(mac, m.unverified) && !e.link.Wire.Copies(e.addr) {
+		if s.kind.needsAnswer() && bytes.Equal(mac, m.unverified) && !e.wire().Copies(e.addr) {
 			err = errors.Join(err, m.request(ctx, mac))
 		}
 	}
@@ -98,7 +98,7 @@ func (m *messenger) stayUnicast() { m.unverifiedAt = time.Now() }
 // frames returns how many frames a signal takes.
 func (m *messenger) frames() int {
 	n := len(m.recipients(m.contenders()))
-	if e := m.elector; e.link.Wire.Copies(e.addr) {
+	if e := m.elector; e.wire().Copies(e.addr) {
 		return 1 + 2*n
 	}
 	return 1 + n
@@ -166,5 +166,5 @@ func (m *messenger) request(ctx context.Context, to net.HardwareAddr) error {
 	if !source.IsValid() {
 		return nil
 	}
-	return e.link.Wire.Request(ctx, e.addr, source, to)
+	return e.wire().Request(ctx, e.addr, source, to)
 }

@@ -84,7 +84,7 @@ func (f *flush) begin(ctx context.Context) {
 // done is [announcer.Wire.Flushed]. It is true if this host has no address to ask from.
 func (f *flush) done(ctx context.Context) bool {
 	source := f.elector.source()
-	return !source.IsValid() || f.elector.link.Wire.Flushed(ctx, source, f.stations, f.began)
+	return !source.IsValid() || f.elector.link.Wire.Of(source).Flushed(ctx, source, f.stations, f.began)
 }
 
 // heardInTime reports whether the other contenders would hear this host's bid before they bind the address themselves. An agent of

@@ -340,6 +340,8 @@ type claimQueue chan announcer.Claim
 func (q claimQueue) Claims() <-chan announcer.Claim { return q }
 func (q claimQueue) Close()                         {}
 
+func (s *segment) Of(netip.Addr) link.FamilyWire { return s }
+
 func (s *segment) Signals(netip.Addr) link.SignalListener {
 	q := make(signalQueue, 32)
 	s.r.with(func() { s.r.signalQueues = append(s.r.signalQueues, q) })
@@ -429,7 +431,7 @@ func (s *segment) Prove(ctx context.Context, c announcer.ProofConfig) (announcer
 // fakeProofTime is how long a proof takes in the rig.
 const fakeProofTime = 80 * time.Millisecond
 
-func (s *segment) CatchUp(context.Context, netip.Addr) (read bool) {
+func (s *segment) CatchUp(context.Context) (read bool) {
 	s.r.with(func() { read = !time.Now().Before(s.r.unreadUntil) })
 	if !read {
 		time.Sleep(20 * ms)

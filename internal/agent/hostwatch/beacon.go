@@ -121,7 +121,7 @@ func (b *Beacon) show(on wireKey, checkers []announcer.Checker) {
 		if err := on.link.Open(source); err != nil {
 			return err
 		}
-		on.link.Wire.ShowLife(ctx, source, func() announcer.Checked { return *s.checked.Load() })
+		on.link.Wire.Of(source).ShowLife(ctx, func() announcer.Checked { return *s.checked.Load() })
 		return nil
 	})
 }

@@ -184,7 +184,7 @@ func (k filterCheckKey) compare(other filterCheckKey) int {
 
 // try runs one filter check. One without a result changes no finding.
 func (p *Prober) try(ctx context.Context, key filterCheckKey, to filterTarget) {
-	results, _ := to.wire.TryProbes(ctx, to.filterCheck) // an error leaves a result unknown, and the link reports it
+	results, _ := to.wire.Of(to.filterCheck.Addr).TryProbes(ctx, to.filterCheck) // an error leaves a result unknown, and the link reports it
 	t := p.filterChecks[key]
 	t.due = time.Now().Add(filterCheckRepeat)
 	found := peer.Probes{Owner: key.node, Interface: key.ifname, VIP: to.filterCheck.Addr}.With(results)

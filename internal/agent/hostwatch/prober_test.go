@@ -40,6 +40,8 @@ type probing struct {
 	log     bytes.Buffer // JSON
 }
 
+func (p *probing) Of(netip.Addr) link.FamilyWire { return p }
+
 func probe(t *testing.T, cfg *config.Config, test func(*probing)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -185,7 +185,7 @@ func (r *reach) ping(ctx context.Context, fresh []*inquiry) {
 	answered := make([]func() bool, len(fresh))
 	for i, q := range fresh {
 		if t, possible := r.filterCheck(q); possible {
-			answered[i] = q.Link.Wire.PingAddress(t)
+			answered[i] = q.Link.Wire.Of(t.Addr).PingAddress(t)
 		}
 		if (i+1)%pingBurst == 0 && !clock.Sleep(ctx, pingBurstPause) {
 			break
@@ -208,7 +208,7 @@ func (r *reach) ping(ctx context.Context, fresh []*inquiry) {
 func (r *reach) ask(ctx context.Context, q *inquiry) {
 	result := announcer.PassageUnknown
 	if t, possible := r.filterCheck(q); possible {
-		result, _ = q.Link.Wire.TryAddress(ctx, t) // an error leaves it unknown, and the link reports it
+		result, _ = q.Link.Wire.Of(t.Addr).TryAddress(ctx, t) // an error leaves it unknown, and the link reports it
 	}
 	q.rounds++
 	switch result {

@@ -120,7 +120,8 @@ func (l *Link) hears(ctx context.Context, keys *leasestate.State) (hears, conclu
 		if len(w.Others) == 0 { // beside a dead gateway they are all that is left, and a keeper depends on them
 			w.Others = here.Former(keys, f)
 		}
-		asked, hears = true, l.Wire.Hears(ctx, here.Identity.Source(all[0].Addr), w) || hears
+		source := here.Identity.Source(all[0].Addr)
+		asked, hears = true, l.Wire.Of(source).Hears(ctx, source, w) || hears
 		conclusive = conclusive || slices.ContainsFunc(gateways, func(h announcer.Host) bool { return l.Wire.Met(h.Addr) })
 	}
 	return hears || !asked || !here.Up, conclusive

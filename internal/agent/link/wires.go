@@ -134,39 +134,20 @@ func (w *wires) HeardSince(mac net.HardwareAddr, t time.Time) bool {
 	return slices.ContainsFunc(w.all(), func(one *announcer.Wire) bool { return one.HeardSince(mac, t) })
 }
 
-// The remaining methods forward to the wire of their address's family.
+// Of returns the wire of an address's family, which must be open.
+func (w *wires) Of(addr netip.Addr) FamilyWire { return w.wire(addr) }
 
-func (w *wires) Listen(addr netip.Addr) Listener   { return w.wire(addr).Listen(addr) }
-func (w *wires) Handover(addr netip.Addr) Handover { return w.wire(addr).Handover(addr) }
+// These three return interfaces, which tests can fake.
 
-func (w *wires) Announce(ctx context.Context, a announcer.Announcement, again <-chan struct{}) error {
-	return w.wire(a.Addr).Announce(ctx, a, again)
-}
+func (w *wires) Listen(addr netip.Addr) Listener        { return w.wire(addr).Listen(addr) }
+func (w *wires) Handover(addr netip.Addr) Handover      { return w.wire(addr).Handover(addr) }
+func (w *wires) Signals(addr netip.Addr) SignalListener { return w.wire(addr).Signals(addr) }
 
+// Prove is [announcer.Wire.Prove]. Frames of the other family count as signs of life too.
 func (w *wires) Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error) {
 	c.Others = w.all
 	return w.wire(c.Addr).Prove(ctx, c)
 }
-
-func (w *wires) Probe(ctx context.Context, addr netip.Addr) error {
-	return w.wire(addr).Probe(ctx, addr)
-}
-
-func (w *wires) Signals(addr netip.Addr) SignalListener { return w.wire(addr).Signals(addr) }
-
-func (w *wires) SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error {
-	return w.wire(addr).SendSignal(ctx, addr, s)
-}
-
-func (w *wires) SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error {
-	return w.wire(addr).SendSignalTo(ctx, addr, s, to)
-}
-
-func (w *wires) Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error {
-	return w.wire(addr).Request(ctx, addr, source, to)
-}
-
-func (w *wires) Copies(addr netip.Addr) bool { return w.wire(addr).Copies(addr) }
 
 // TrySourceFilter is [announcer.Wire.TrySourceFilter], which only floating addresses of IPv4 need.
 func (w *wires) TrySourceFilter(ctx context.Context, hosts []announcer.Host) bool {
@@ -174,21 +155,6 @@ func (w *wires) TrySourceFilter(ctx context.Context, hosts []announcer.Host) boo
 	wire, needed := w.of[announcer.IPv4], slices.Contains(w.floating, announcer.IPv4)
 	w.mu.Unlock()
 	return needed && wire.TrySourceFilter(ctx, hosts)
-}
-
-// CatchUp is [announcer.Wire.CatchUp] for the wire of an address.
-func (w *wires) CatchUp(ctx context.Context, addr netip.Addr) bool { return w.wire(addr).CatchUp(ctx) }
-
-func (w *wires) Flushed(ctx context.Context, source netip.Addr, ws announcer.Witnesses, t time.Time) bool {
-	return w.wire(source).Flushed(ctx, source, ws, t)
-}
-
-func (w *wires) SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error {
-	return w.wire(addr).SendReady(ctx, addr, owner, n)
-}
-
-func (w *wires) SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error {
-	return w.wire(addr).SendReleased(ctx, addr, successor, n)
 }
 
 // CheckHost is [announcer.Wire.CheckHost]. The canary may be of the other family.
@@ -203,22 +169,6 @@ func (w *wires) CheckHost(ctx context.Context, c announcer.HostCheckConfig, chan
 	return w.wire(c.Host.Addr).CheckHost(ctx, c, changed)
 }
 
-func (w *wires) ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked) {
-	w.wire(source).ShowLife(ctx, checked)
-}
-
-func (w *wires) TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error) {
-	return w.wire(t.Addr).TryProbes(ctx, t)
-}
-
-func (w *wires) PingAddress(t announcer.Trial) (answered func() bool) {
-	return w.wire(t.Addr).PingAddress(t)
-}
-
-func (w *wires) TryAddress(ctx context.Context, t announcer.Trial) (announcer.Passage, error) {
-	return w.wire(t.Addr).TryAddress(ctx, t)
-}
-
 // Meet is [announcer.Wire.Meet]. It returns at once if the host's family is not in use.
 func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 	wire := w.wire(host)
@@ -226,18 +176,6 @@ func (w *wires) Meet(ctx context.Context, source, host netip.Addr) error {
 		return nil
 	}
 	return wire.Meet(ctx, source, host)
-}
-
-func (w *wires) Hears(ctx context.Context, source netip.Addr, ws announcer.Witnesses) bool {
-	return w.wire(source).Hears(ctx, source, ws)
-}
-
-func (w *wires) Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool {
-	return w.wire(source).Answers(ctx, source, h)
-}
-
-func (w *wires) Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool {
-	return w.wire(source).Unanswered(ctx, source, h)
 }
 
 // Met is [announcer.Wire.Met].
@@ -267,40 +205,46 @@ type Handover interface {
 	Close()
 }
 
-// Wire is the network segment behind an interface; see [announcer.Wire] for its methods.
+// Wire is the network segment behind an interface, for both IP families; see [announcer.Wire] for its methods.
 type Wire interface {
 	Run(ctx context.Context) error
 	Use(addr netip.Addr) error  // comes before anything else about a floating address
 	Open(addr netip.Addr) error // the same for a host's own address
 	Uses(f announcer.Family) bool
+	Of(addr netip.Addr) FamilyWire
 	SetHardwareAddr(mac net.HardwareAddr)
 
-	Announce(ctx context.Context, a announcer.Announcement, restart <-chan struct{}) error
 	Listen(addr netip.Addr) Listener
 	Prove(ctx context.Context, c announcer.ProofConfig) (announcer.Proof, error)
-	Probe(ctx context.Context, addr netip.Addr) error
 	Handover(addr netip.Addr) Handover
+	Signals(addr netip.Addr) SignalListener
+
+	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
+	TrySourceFilter(ctx context.Context, hosts []announcer.Host) bool
+	Meet(ctx context.Context, source, host netip.Addr) error
+	Met(host netip.Addr) bool
+	ReceivedSince(mac net.HardwareAddr, t time.Time) bool
+	HeardSince(mac net.HardwareAddr, t time.Time) bool
+}
+
+// FamilyWire is the segment for one IP family: *announcer.Wire.
+type FamilyWire interface {
+	Announce(ctx context.Context, a announcer.Announcement, restart <-chan struct{}) error
+	Probe(ctx context.Context, addr netip.Addr) error
 	SendReady(ctx context.Context, addr netip.Addr, owner net.HardwareAddr, n announcer.Nonce) error
 	SendReleased(ctx context.Context, addr netip.Addr, successor net.HardwareAddr, n announcer.Nonce) error
-	Signals(addr netip.Addr) SignalListener
 	SendSignal(ctx context.Context, addr netip.Addr, s announcer.Signal) error
 	SendSignalTo(ctx context.Context, addr netip.Addr, s announcer.Signal, to net.HardwareAddr) error
 	Request(ctx context.Context, addr, source netip.Addr, to net.HardwareAddr) error
 	Copies(addr netip.Addr) bool
-	CatchUp(ctx context.Context, addr netip.Addr) bool
+	CatchUp(ctx context.Context) bool
 	Flushed(ctx context.Context, source netip.Addr, w announcer.Witnesses, t time.Time) bool
 
-	CheckHost(ctx context.Context, c announcer.HostCheckConfig, changed func(announcer.HostState)) error
-	ShowLife(ctx context.Context, source netip.Addr, checked func() announcer.Checked)
-	TrySourceFilter(ctx context.Context, hosts []announcer.Host) bool
+	ShowLife(ctx context.Context, checked func() announcer.Checked)
 	TryProbes(ctx context.Context, t announcer.Trial) (announcer.Passages, error)
 	PingAddress(t announcer.Trial) (answered func() bool)
 	TryAddress(ctx context.Context, t announcer.Trial) (announcer.Passage, error)
-	Meet(ctx context.Context, source, host netip.Addr) error
-	Met(host netip.Addr) bool
 	Hears(ctx context.Context, source netip.Addr, w announcer.Witnesses) bool
 	Answers(ctx context.Context, source netip.Addr, h announcer.Host) bool
 	Unanswered(ctx context.Context, source netip.Addr, h announcer.Host) bool
-	ReceivedSince(mac net.HardwareAddr, t time.Time) bool
-	HeardSince(mac net.HardwareAddr, t time.Time) bool
 }

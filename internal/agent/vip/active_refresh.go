@@ -67,7 +67,7 @@ func (a *active) checkLapse(ctx context.Context) outcome {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	lastProbed := func() time.Time {
-		a.vip.Link().Wire.CatchUp(ctx, a.vip.Config().Addr()) // a process that is short of CPU may not have read the probes yet
+		a.vip.segment.wire().CatchUp(ctx) // a process that is short of CPU may not have read the probes yet
 		return a.vip.handover.LastProbed()
 	}
 	if a.lock.Confirm(ctx, a.binding.expiry()) == nil && (time.Since(lastProbed()) > longestGap || confirmForBind(ctx, a.lock, lastProbed) == nil) {

@@ -79,7 +79,7 @@ func probeUntilHeard(ctx context.Context, v *VIP, silentSince time.Time) {
 	s := &v.segment
 	for left := lastProbes; left > 0 && v.env.doubtPace.Wait(ctx) == nil && v.Serving(); clock.Sleep(ctx, doubtInterval) {
 		heard := s.witnessedSince(ctx, silentSince)
-		_ = s.link.Wire.Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
+		_ = s.wire().Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
 		if heard && left == lastProbes {
 			s.askMembers(ctx)
 		}

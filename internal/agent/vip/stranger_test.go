@@ -25,6 +25,8 @@ type strangerWire struct {
 	first, asked, lost atomic.Int64
 }
 
+func (w *strangerWire) Of(netip.Addr) link.FamilyWire { return w }
+
 func (w *strangerWire) SendSignalTo(_ context.Context, addr netip.Addr, _ announcer.Signal, to net.HardwareAddr) error {
 	w.asked.Add(1)
 	if w.lost.Add(-1) < 0 && int64(addr.As4()[3]) >= w.first.Load() {

@@ -60,8 +60,8 @@ func (t *takeover) hostAnswers(ctx context.Context, h announcer.Host) bool {
 	}
 	// Ask for the virtual IP too, because the host's own address may have changed. Under the cap this only pings, and an answer
 	// breaks the silence.
-	l.Wire.Unanswered(ctx, source, announcer.Host{Addr: t.vip.Config().Addr(), MACs: h.MACs})
-	ask := func() (any, error) { return l.Wire.Answers(ctx, source, h) || ctx.Err() != nil, nil }
+	l.Wire.Of(source).Unanswered(ctx, source, announcer.Host{Addr: t.vip.Config().Addr(), MACs: h.MACs})
+	ask := func() (any, error) { return l.Wire.Of(source).Answers(ctx, source, h) || ctx.Err() != nil, nil }
 	select {
 	case r := <-t.vip.env.askingHosts.DoChan(fmt.Sprint(l.Index, source, h), ask):
 		return r.Val == true
