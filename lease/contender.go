@@ -93,7 +93,7 @@ func (c *Contender) Hold(ctx context.Context, fn func(context.Context, *Held) Le
 }
 
 // hold runs fn, and then transfers or releases the lock.
-func (c *Contender) hold(ctx context.Context, h *hold, fn func(context.Context, *Held) Left) End {
+func (c *Contender) hold(ctx context.Context, h *holdLoop, fn func(context.Context, *Held) Left) End {
 	c.setHeld(true)
 	defer c.setHeld(false)
 	left := h.serve(ctx, fn)
@@ -104,13 +104,13 @@ func (c *Contender) hold(ctx context.Context, h *hold, fn func(context.Context, 
 }
 
 // acquire waits until this process has the lock. It returns false when ctx has ended.
-func (c *Contender) acquire(ctx context.Context) (*hold, bool) {
+func (c *Contender) acquire(ctx context.Context) (*holdLoop, bool) {
 	w := &waiter{Contender: c, failures: failurelog.New(c.log, "acquiring the lock")}
 	defer w.forgetFree()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		var h *hold
+		var h *holdLoop
 		var wait time.Duration
 		stack.Borrow(func() { h, wait = w.step(ctx) })
 		if h != nil {

@@ -97,7 +97,7 @@ func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
 		v := observed{State: &state.State{Members: map[string]state.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
 		for reason, want := range map[string]bool{state.ErrServed.Error(): false, "its successor h3 did not answer": true} {
 			h := &Held{process: b.process, Previous: state.Record{State: state.RecordHandover, From: "h1", Hops: 1, Reason: reason}}
-			_, transfers := (&hold{held: h}).standIn(v, &Lock{Name: vip, ServedBy: "h2"})
+			_, transfers := (&holdLoop{held: h}).standIn(v, &Lock{Name: vip, ServedBy: "h2"})
 			assert.Equal(t, want, transfers, reason)
 		}
 	})

@@ -19,11 +19,11 @@ const (
 	pruneSlot = 50 * time.Millisecond
 )
 
-// hold does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. While the
+// holdLoop does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. While the
 // caller's function runs, the goroutine of run owns it; before and after, that of Hold does. At most one write is under way,
 // so that each can be conditional on the one before. The write has its own goroutine, so that a hanging request cannot hide
 // the loss of the lock.
-type hold struct {
+type holdLoop struct {
 	held    *Held
 	key     heldKey
 	records records
@@ -60,14 +60,14 @@ type writeResult struct {
 
 // acquired records that our write has acquired the lock at index. sent is when the request that proves it was sent, and took
 // is the duration of the write.
-func (h *hold) acquired(index uint64, sent, took time.Duration) *hold {
+func (h *holdLoop) acquired(index uint64, sent, took time.Duration) *holdLoop {
 	h.records.committed, h.key.written.index, h.key.seen, h.held.Committed = true, index, max(h.key.seen, sent), took
 	h.held.known.Set(sent)
 	return h
 }
 
 // publishKeep updates [Held.Keeps] after the current record was committed.
-func (h *hold) publishKeep() {
+func (h *holdLoop) publishKeep() {
 	if nonce := h.records.current.Keep; nonce != h.held.Keeps() {
 		h.held.keeps.Set(committedKeep{nonce, h.key.written})
 	}
@@ -75,7 +75,7 @@ func (h *hold) publishKeep() {
 
 // run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not
 // ours, or that no node may have it.
-func (h *hold) run(stop context.Context) {
+func (h *holdLoop) run(stop context.Context) {
 	held := h.held
 	h.stop, h.result, h.failures = stop, make(chan writeResult, 1), failurelog.New(h.key.log, "writing the record")
 	h.pending.timer, h.stopTimer, h.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(held.session.ttl/2)
@@ -113,7 +113,7 @@ func (h *hold) run(stop context.Context) {
 }
 
 // close waits for the write under way.
-func (h *hold) close() {
+func (h *holdLoop) close() {
 	h.held.contender.setIdle(false)
 	h.pending.timer.Stop()
 	h.stopTimer.Stop()
@@ -124,7 +124,7 @@ func (h *hold) close() {
 }
 
 // step ends the hold or starts the write that is due.
-func (h *hold) step() {
+func (h *holdLoop) step() {
 	v, stateChanged := h.held.process.latest.Get()
 	if v.State != nil && h.key.written.shownBy(v.State) {
 		stateChanged = nil
@@ -152,7 +152,7 @@ func (h *hold) step() {
 }
 
 // pruneIn is how long after the bind the previous owners are removed from the record.
-func (h *hold) pruneIn() time.Duration {
+func (h *holdLoop) pruneIn() time.Duration {
 	delay := pruneDelay
 	if h.held.Previous.State == state.RecordHandover {
 		delay = pruneSlot
@@ -161,7 +161,7 @@ func (h *hold) pruneIn() time.Duration {
 }
 
 // silenceEnds fires when the record need not name silent owners any more. It is nil if there are none.
-func (h *hold) silenceEnds() <-chan time.Time {
+func (h *holdLoop) silenceEnds() <-chan time.Time {
 	if _, left := h.held.silent.get(); left > 0 {
 		return time.After(inSlot(left + pruneSlot))
 	}
@@ -174,12 +174,12 @@ func inSlot(delay time.Duration) time.Duration {
 }
 
 // shownBy reports whether v shows this hold. After a steal, an older State could make us hand the lock back to the dead host.
-func (h *hold) shownBy(v observed) bool {
+func (h *holdLoop) shownBy(v observed) bool {
 	return v.State != nil && (v.Locks[h.key.name].Session == h.held.session.id || h.key.written.shownBy(v.State))
 }
 
 // write starts the write that is due, unless one is under way.
-func (h *hold) write(v observed, lock *Lock) {
+func (h *holdLoop) write(v observed, lock *Lock) {
 	held, r := h.held, &h.records
 	if h.writing || held.run.Err() != nil {
 		return
@@ -214,13 +214,13 @@ func (h *hold) write(v observed, lock *Lock) {
 }
 
 // start runs a write in a goroutine of its own.
-func (h *hold) start(ctx context.Context, write func(context.Context) writeResult) {
+func (h *holdLoop) start(ctx context.Context, write func(context.Context) writeResult) {
 	h.writing = true
 	go func() { h.result <- write(ctx) }()
 }
 
 // onResult applies the result of the write that was under way.
-func (h *hold) onResult(r writeResult) {
+func (h *holdLoop) onResult(r writeResult) {
 	h.writing, h.key.underWay = false, nil
 	if h.abort != nil {
 		h.abort(nil)

@@ -85,7 +85,7 @@ func (c *chain) members() *state.State {
 }
 
 // acquire returns the next hold: that of the successor, or of any node if the lock is free.
-func (c *chain) acquire() *hold {
+func (c *chain) acquire() *holdLoop {
 	v := c.members()
 	if c.locked && c.oneIn(3) {
 		forwarded, _ := c.contender(c.record.Node).forwardTo(v, c.record, assert.AnError)

@@ -23,7 +23,7 @@ const (
 var errReturned = cause.Failure.Errorf("nothing serves the lock any more")
 
 // serve calls fn, while run looks after the lock in another goroutine.
-func (h *hold) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {
+func (h *holdLoop) serve(ctx context.Context, fn func(context.Context, *Held) Left) Left {
 	held := h.held
 	held.run, held.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(held.session.ctx, func() { held.finish(h.sessionLost()) })
@@ -40,12 +40,12 @@ func (h *hold) serve(ctx context.Context, fn func(context.Context, *Held) Left) 
 	return left
 }
 
-func (h *hold) sessionLost() End {
+func (h *holdLoop) sessionLost() End {
 	return End{Kind: SessionLost, Reason: context.Cause(h.held.session.ctx), Outage: h.held.process.recentOutage()}
 }
 
 // conclude transfers or releases the lock after fn has returned, as far as that is still to be done.
-func (h *hold) conclude(ctx context.Context, left Left) End {
+func (h *holdLoop) conclude(ctx context.Context, left Left) End {
 	held, end := h.held, h.held.Ended()
 	v, _ := held.process.latest.Get()
 	switch end.Kind {
@@ -80,7 +80,7 @@ func (h *hold) conclude(ctx context.Context, left Left) End {
 
 // afterLoss asks Consul whether the session was lost with the lock. If not, the key may still have our session, because
 // it was overwritten or could not be seen, so it is released.
-func (h *hold) afterLoss(ctx context.Context, lost End, left Left) End {
+func (h *holdLoop) afterLoss(ctx context.Context, lost End, left Left) End {
 	once, cancel := context.WithTimeout(context.WithoutCancel(ctx), lossTimeout)
 	defer cancel()
 	_ = h.held.process.renewOnce(once, h.held.session) // cancels the session's context if the session is gone
@@ -91,13 +91,13 @@ func (h *hold) afterLoss(ctx context.Context, lost End, left Left) End {
 	return lost
 }
 
-func (h *hold) release(ctx context.Context, reason error, left Left) {
+func (h *holdLoop) release(ctx context.Context, reason error, left Left) {
 	h.key.release(ctx, h.records.final(reason, left), reason)
 }
 
 // transferUnbound transfers the lock after this process has stopped serving, and reports whether that has worked. The
 // record tells the successor that it need not wait for a frame.
-func (h *hold) transferUnbound(ctx context.Context, to state.Candidate, reason error) bool {
+func (h *holdLoop) transferUnbound(ctx context.Context, to state.Candidate, reason error) bool {
 	index, err := h.key.transfer(ctx, h.records.afterUnbind(to, reason), h.key.written)
 	if err != nil {
 		h.key.log.Warn("could not transfer the lock", "to", to.Node, "error", err)

@@ -19,7 +19,7 @@ const (
 
 // nextTransfer is where the lock should go, as v shows it. With UnfitIneligible, an unfit owner without a fit successor
 // releases the lock, but only once its member key says that it is unfit: another member may have become fit meanwhile.
-func (h *hold) nextTransfer(v observed, lock *Lock) state.Transfer {
+func (h *holdLoop) nextTransfer(v observed, lock *Lock) state.Transfer {
 	node := h.held.process.Node()
 	next := v.Continued(lock.Name, node, h.pending.Transfer, v.Transfer(lock.Name, node, lock.PreemptDelay))
 	if errors.Is(next.Reason, state.ErrUnfit) && lock.Unfit == nil {
@@ -35,7 +35,7 @@ func (h *hold) nextTransfer(v observed, lock *Lock) state.Transfer {
 }
 
 // successor is the member to transfer the lock to, if the address is bound and there is one.
-func (h *hold) successor(v observed) (to state.Candidate, ok bool) {
+func (h *holdLoop) successor(v observed) (to state.Candidate, ok bool) {
 	if v.State == nil || !h.held.isBound() {
 		return state.Candidate{}, false
 	}
@@ -44,7 +44,7 @@ func (h *hold) successor(v observed) (to state.Candidate, ok bool) {
 
 // standIn returns the member that serves the address without the lock ([Lock].ServedBy), if the lock should go there. A
 // stand-in that has just returned the lock is not offered it again, or the lock would go back and forth.
-func (h *hold) standIn(v observed, lock *Lock) (to state.Candidate, ok bool) {
+func (h *holdLoop) standIn(v observed, lock *Lock) (to state.Candidate, ok bool) {
 	node, previous := h.held.process.Node(), h.held.Previous
 	sentBack := previous.Hops > 0 && previous.From == node && previous.Reason == state.ErrServed.Error()
 	if lock.ServedBy == "" || lock.ServedBy == node || v.State == nil || h.held.isBound() || sentBack {
@@ -55,14 +55,14 @@ func (h *hold) standIn(v observed, lock *Lock) (to state.Candidate, ok bool) {
 	return state.Candidate{Node: lock.ServedBy, Session: m.Session}, contends && !v.MayBeDead(lock.ServedBy)
 }
 
-func (h *hold) stopping() bool { return !h.stopDeadline.IsZero() }
+func (h *holdLoop) stopping() bool { return !h.stopDeadline.IsZero() }
 
 // stopEnd is the end of a hold that stops without a transfer.
-func (h *hold) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(h.stop)} }
+func (h *holdLoop) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(h.stop)} }
 
 // beginStop sets the deadline of a stop, and abandons a transfer under way, which might outlast it. If there is neither a
 // successor nor a Prepare to run, the hold ends at once.
-func (h *hold) beginStop() {
+func (h *holdLoop) beginStop() {
 	lock, _ := h.held.contender.wanted.Get()
 	timeout, prepares := h.held.process.contenders.transferTime(), h.mustPrepare(lock)
 	if prepares {
@@ -78,13 +78,13 @@ func (h *hold) beginStop() {
 	}
 }
 
-func (h *hold) stopWithin(timeout time.Duration) {
+func (h *holdLoop) stopWithin(timeout time.Duration) {
 	h.stopDeadline = time.Now().Add(timeout)
 	h.stopTimer.Reset(timeout)
 }
 
 // leavingReason is why the lock is about to be given up.
-func (h *hold) leavingReason() error {
+func (h *holdLoop) leavingReason() error {
 	if h.stopping() {
 		return context.Cause(h.stop)
 	}
@@ -92,12 +92,12 @@ func (h *hold) leavingReason() error {
 }
 
 // mustPrepare reports whether [Lock].Prepare has to run before the lock is given up.
-func (h *hold) mustPrepare(lock *Lock) bool {
+func (h *holdLoop) mustPrepare(lock *Lock) bool {
 	return lock.Prepare != nil && !h.prepared && h.held.isBound()
 }
 
 // prepare calls Prepare, unless a write is under way. It counts as a write, so no other one begins meanwhile.
-func (h *hold) prepare(lock *Lock, reason error) {
+func (h *holdLoop) prepare(lock *Lock, reason error) {
 	if h.writing {
 		return
 	}
@@ -115,7 +115,7 @@ func (h *hold) prepare(lock *Lock, reason error) {
 }
 
 // undoPrepare calls [Lock].Kept if Prepare has run, and the lock stays after all.
-func (h *hold) undoPrepare(lock *Lock) {
+func (h *holdLoop) undoPrepare(lock *Lock) {
 	if !h.prepared {
 		return
 	}
@@ -126,7 +126,7 @@ func (h *hold) undoPrepare(lock *Lock) {
 }
 
 // confirmed reports whether Consul has a leader, which says that the lock is ours.
-func (h *hold) confirmed(ctx context.Context) bool {
+func (h *holdLoop) confirmed(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	return h.held.Confirm(ctx, h.held.Now()) == nil
@@ -134,7 +134,7 @@ func (h *hold) confirmed(ctx context.Context) bool {
 
 // startTransfer starts a write that transfers the lock with record, and that beginStop can abandon. The record has no
 // session if a release was requested and there is no successor.
-func (h *hold) startTransfer(record state.Record, reason error, write func(context.Context) writeResult) {
+func (h *holdLoop) startTransfer(record state.Record, reason error, write func(context.Context) writeResult) {
 	ctx, abort := context.WithCancelCause(h.held.run)
 	h.abort = abort
 	if record.Session != "" {
@@ -144,7 +144,7 @@ func (h *hold) startTransfer(record state.Record, reason error, write func(conte
 }
 
 // transferAtStop transfers the lock because the hold is to stop. If that is not possible, it ends the hold.
-func (h *hold) transferAtStop(v observed) {
+func (h *holdLoop) transferAtStop(v observed) {
 	to, ok := h.successor(v)
 	if !ok {
 		h.held.finish(h.stopEnd())
@@ -167,7 +167,7 @@ func (h *hold) transferAtStop(v observed) {
 
 // transferPending starts the transfer that is due. One that has waited confirms the lock first: if Consul has lost its
 // leader meanwhile, the address would go and nobody could take it.
-func (h *hold) transferPending(v observed, lock *Lock) {
+func (h *holdLoop) transferPending(v observed, lock *Lock) {
 	due, written := h.pending.Transfer, h.key.written
 	waited := due.Delay > 0 || h.prepared
 	record := h.records.handover(due.To, due.Reason)
@@ -197,7 +197,7 @@ func (h *hold) transferPending(v observed, lock *Lock) {
 }
 
 // passOver writes the record that names a silent successor as unheard. A stop waits for it, so its time is limited.
-func (h *hold) passOver(silent state.Candidate, record state.Record, written writeID) writeResult {
+func (h *holdLoop) passOver(silent state.Candidate, record state.Record, written writeID) writeResult {
 	ctx, cancel := context.WithTimeout(h.held.run, transferTimeout)
 	defer cancel()
 	r := h.key.rewrite(ctx, record, written, h.failures)
@@ -211,7 +211,7 @@ func (h *hold) passOver(silent state.Candidate, record state.Record, written wri
 // handOver transfers the lock while this process serves; with StopFirst it only ends the hold, and conclude transfers. A write
 // without an answer may have been committed, so it ends the hold too. If it was not committed, the next Hold finds the lock
 // still under our session.
-func (h *hold) handOver(ctx context.Context, record state.Record, written writeID, reason error) writeResult {
+func (h *holdLoop) handOver(ctx context.Context, record state.Record, written writeID, reason error) writeResult {
 	if h.stopsFirst() {
 		return writeResult{end: new(deferTransfer(record, reason))}
 	}
@@ -231,14 +231,14 @@ func (h *hold) handOver(ctx context.Context, record state.Record, written writeI
 }
 
 // stopsFirst reports whether the lock is transferred only after this process has stopped serving.
-func (h *hold) stopsFirst() bool {
+func (h *holdLoop) stopsFirst() bool {
 	lock, _ := h.held.contender.wanted.Get()
 	return (h.held.process.cfg.StopFirst || lock.Remote) && !lock.Unbound
 }
 
 // successorSilent reports whether a transfer that stops first would go to a dead host. Taking the lock back afterwards
 // would be no faster than Consul, because the next owner would need a proof of release.
-func (h *hold) successorSilent(ctx context.Context, to state.Candidate) bool {
+func (h *holdLoop) successorSilent(ctx context.Context, to state.Candidate) bool {
 	lock, _ := h.held.contender.wanted.Get()
 	if !h.stopsFirst() || lock.MemberAnswers == nil || to.Node == "" {
 		return false

@@ -54,12 +54,12 @@ type adoptedLock struct {
 func (k *Keeper) Adopt(served func(name string, r state.Record) bool) { k.served = served }
 
 // Legacy returns the result of Adopt. For up to 3 s it returns nil, and a channel that closes when the result is known.
-func (k *Keeper) Legacy() (*Legacy, <-chan struct{}) { return k.legacy.Get() }
+func (k *Keeper) Legacy() (*Legacy, <-chan struct{}) { return k.inherited.Get() }
 
 // Settle says that every lock of the [Legacy] that is still wanted has a Contender. The others are released. Until then
 // the member key stays as the previous process wrote it, so that no member sees half a configuration.
 func (k *Keeper) Settle() {
-	defer k.settled.Set()
+	defer k.adoptionEnded.Set()
 	k.contenders.change(func(a *contenders) {
 		a.unsettled = false
 		for name := range a.adopted {
@@ -75,7 +75,7 @@ func (k *Keeper) adopt(ctx context.Context) *session {
 	ctx, cancel := context.WithTimeout(ctx, adoptTime)
 	defer cancel()
 	legacy := &Legacy{}
-	defer k.legacy.Set(legacy)
+	defer k.inherited.Set(legacy)
 	for {
 		s, err := k.tryAdopt(ctx, legacy)
 		if err == nil {

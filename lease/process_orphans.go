@@ -48,7 +48,7 @@ func (k *Keeper) releaseOrphans(s *session) {
 func (k *Keeper) awaitOrphans(s *session) bool {
 	select {
 	case <-time.After(latest.Period(time.Now(), orphanInterval)):
-	case <-k.settled:
+	case <-k.adoptionEnded:
 	case <-s.ctx.Done():
 	}
 	return s.ctx.Err() == nil

@@ -69,7 +69,7 @@ type freeLock struct {
 }
 
 // step considers the lock once the latest State shows all our writes to it.
-func (w *waiter) step(ctx context.Context) (*hold, time.Duration) {
+func (w *waiter) step(ctx context.Context) (*holdLoop, time.Duration) {
 	v, stateChanged := w.process.latest.Get()
 	s, sessionChanged := w.process.session.Get()
 	lock, wantedChanged := w.wanted.Get()
@@ -96,7 +96,7 @@ func (w *waiter) step(ctx context.Context) (*hold, time.Duration) {
 }
 
 // consider acquires the lock if v shows that this process should have it.
-func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Lock) (*hold, time.Duration) {
+func (w *waiter) consider(ctx context.Context, v observed, s *session, lock *Lock) (*holdLoop, time.Duration) {
 	l := v.Locks[w.name] // in a filtered list it may be missing; then the write is refused
 	ineligible := w.ineligibleFor(v.State, lock)
 	if l.Session != "" && l.Session != s.id {

@@ -11,7 +11,7 @@ import (
 )
 
 // newHold prepares a hold and its first record, which follows previous. It writes nothing.
-func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lock) *hold {
+func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lock) *holdLoop {
 	k := w.process
 	record := previous.Next(state.Record{
 		State: state.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
@@ -31,7 +31,7 @@ func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lo
 		contender: w.Contender, process: k, session: s, bound: make(chan struct{}), silent: silentOwners{process: k, began: v.Index},
 	}
 	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &held.known, wanted: &w.wanted, written: writeID{history: v.History}, seen: v.sent}
-	return &hold{held: held, key: key, records: records{held: held, current: record}}
+	return &holdLoop{held: held, key: key, records: records{held: held, current: record}}
 }
 
 // tryAcquire acquires the lock for h by a write, provided that the key is still l. An unconditional write could miss
@@ -39,7 +39,7 @@ func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lo
 //
 // With thousands of locks, the write may be queued for seconds. It is dropped if the key changes meanwhile, because a
 // refused write costs Consul as much as a committed one.
-func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, h *hold) (*hold, time.Duration) {
+func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, h *holdLoop) (*holdLoop, time.Duration) {
 	k := w.process
 	began, queued := k.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
 	sent, changed := began, false
@@ -78,7 +78,7 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, h *ho
 }
 
 // readBack returns h if a consistent read shows that the write which was sent at the time wrote has acquired the lock.
-func (w *waiter) readBack(ctx context.Context, s *session, h *hold, wrote time.Duration) *hold {
+func (w *waiter) readBack(ctx context.Context, s *session, h *holdLoop, wrote time.Duration) *holdLoop {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
@@ -96,7 +96,7 @@ func (w *waiter) readBack(ctx context.Context, s *session, h *hold, wrote time.D
 // underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and
 // its record is written while the previous owner is awaited. Any other comes from a write whose answer was lost, or from
 // another program, and is acquired again by a write of our own.
-func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock, ineligible error) (*hold, time.Duration) {
+func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock, ineligible error) (*holdLoop, time.Duration) {
 	returned := l.Record.Hops > 0 && l.Record.At != nil // by a member that could not take it
 	switch {
 	case ineligible == nil && w.stoleUnanswered(v, s, l):

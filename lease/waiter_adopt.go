@@ -6,7 +6,7 @@ import (
 
 // holdAdopted returns a hold if the previous process held the lock, and otherwise nil. It ignores eligibility, which only
 // decides who may acquire a lock.
-func (w *waiter) holdAdopted(lock *Lock) *hold {
+func (w *waiter) holdAdopted(lock *Lock) *holdLoop {
 	from, ok := w.process.contenders.adoptedLock(w.name)
 	if !ok {
 		return nil

@@ -18,7 +18,7 @@ func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
 }
 
 // resume acquires the lock of a kept address.
-func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*hold, time.Duration) {
+func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*holdLoop, time.Duration) {
 	previous := w.assumedRecord(v.State, l)
 	if lock.Keeping != "" && previous.Keep == lock.Keeping {
 		previous.At, previous.Reason, previous.Cause = wallClock(), "kept through an outage of Consul", string(cause.Outage)

@@ -53,7 +53,7 @@ func (s *stealSighting) see(r state.Record, now time.Duration) time.Duration {
 
 // considerSteal steals the lock l from another session if that session's host is dead, and this process is the best
 // placed of the live members or steps in for that one.
-func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*hold, time.Duration) {
+func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*holdLoop, time.Duration) {
 	now := w.process.now()
 	holdOff := w.stolen.see(l.Record, now)
 	if lock.Dead == "" || lock.Dead != l.Session || l.Record.Session != l.Session {
@@ -89,7 +89,7 @@ func (w *waiter) stepsIn(v *state.State, lock *Lock, now time.Duration) bool {
 
 // steal moves the lock from a dead host's session to ours. The Client applies the timeout, so that the time in its queue
 // does not count.
-func (w *waiter) steal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*hold, time.Duration) {
+func (w *waiter) steal(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*holdLoop, time.Duration) {
 	k := w.process
 	h := w.newHold(v, s, w.attempt.previous, lock)
 	h.records.stolenFrom(l.Record.Node)
@@ -139,7 +139,7 @@ func (w *waiter) stoleUnanswered(v observed, s *session, l state.Lock) bool {
 
 // holdStolen begins the hold after a steal whose answer was lost. It needs no further write: no other member can have had the
 // lock since, and our late attempts are conditional on the old index, so they fail.
-func (w *waiter) holdStolen(v observed, s *session, l state.Lock, lock *Lock) *hold {
+func (w *waiter) holdStolen(v observed, s *session, l state.Lock, lock *Lock) *holdLoop {
 	a := w.attempt
 	h := w.newHold(v, s, a.previous, lock)
 	h.records.current, h.records.committed, h.key.written.index = l.Record, true, l.Index

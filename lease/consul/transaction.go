@@ -79,14 +79,14 @@ func Delete(key string) Op { return &api.KVTxnOp{Verb: api.KVDelete, Key: key} }
 // ErrConflict and ErrUnsent mean that nothing was written; after any other error
 // it may have been.
 func (c *Client) Commit(ctx context.Context, ops ...Op) (uint64, error) {
-	return c.writer.commit(ctx, common, &request{ops: ops})
+	return c.writer.commit(ctx, common, &queuedWrite{ops: ops})
 }
 
 // CommitIf is Commit for a write that may become obsolete in the queue. Nothing is sent, and the error
 // is ErrUnsent, if wanted returns false right before. Another goroutine may call wanted, but not after
 // CommitIf has returned; it must not block.
 func (c *Client) CommitIf(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
-	return c.writer.commit(ctx, common, &request{ops: ops, wanted: wanted})
+	return c.writer.commit(ctx, common, &queuedWrite{ops: ops, wanted: wanted})
 }
 
 // DeleteUnchanged deletes a key as it was at index. The error is ErrConflict if
@@ -101,7 +101,7 @@ func (c *Client) DeleteUnchanged(ctx context.Context, key string, index uint64) 
 // after [TakeTry], and never waits for another transaction that
 // hangs: see slots.
 func (c *Client) Take(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
-	return c.writer.commit(ctx, stealing, &request{ops: ops, wanted: wanted})
+	return c.writer.commit(ctx, stealing, &queuedWrite{ops: ops, wanted: wanted})
 }
 
 // writer writes to the KV store. Writes that arrive while two transactions are
@@ -118,11 +118,11 @@ type writer struct {
 	written  atomic.Uint64  // the highest index of a confirmed transaction in this history
 
 	mu    sync.Mutex // guards all following fields, and the slotRequest of each request
-	queue [classes][]*request
+	queue [classes][]*queuedWrite
 }
 
-// request is what one caller wants written, all of it or nothing.
-type request struct {
+// queuedWrite is what one caller wants written, all of it or nothing.
+type queuedWrite struct {
 	ops         []Op
 	wanted      func() bool // see CommitIf; may be nil
 	slotRequest *slotRequest
@@ -132,7 +132,7 @@ type request struct {
 }
 
 // size is the length of all values in bytes.
-func (r *request) size() (n int) {
+func (r *queuedWrite) size() (n int) {
 	for _, op := range r.ops {
 		n += len(op.Value)
 	}
@@ -140,7 +140,7 @@ func (r *request) size() (n int) {
 }
 
 // writes reports whether any operation is more than a check.
-func (r *request) writes() bool {
+func (r *queuedWrite) writes() bool {
 	return slices.ContainsFunc(r.ops, func(op Op) bool {
 		return op.Verb != api.KVCheckIndex && op.Verb != api.KVCheckSession && op.Verb != api.KVCheckNotExists
 	})
@@ -174,7 +174,7 @@ func (w *writer) slot(ctx context.Context) (until context.Context, free func(), 
 	}
 }
 
-func (w *writer) commit(ctx context.Context, c class, r *request) (uint64, error) {
+func (w *writer) commit(ctx context.Context, c class, r *queuedWrite) (uint64, error) {
 	w.enqueue(c, r)
 	for {
 		select {
@@ -197,7 +197,7 @@ func (w *writer) commit(ctx context.Context, c class, r *request) (uint64, error
 	}
 }
 
-func (w *writer) enqueue(c class, r *request) {
+func (w *writer) enqueue(c class, r *queuedWrite) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r.done = make(chan struct{})
@@ -206,7 +206,7 @@ func (w *writer) enqueue(c class, r *request) {
 }
 
 // waitAgain queues r for another slot if earlier requests have filled the last transaction.
-func (w *writer) waitAgain(c class, r *request) {
+func (w *writer) waitAgain(c class, r *queuedWrite) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if slices.Contains(w.queue[c], r) {
@@ -215,7 +215,7 @@ func (w *writer) waitAgain(c class, r *request) {
 }
 
 // nextBatch dequeues as many requests as fit into one transaction.
-func (w *writer) nextBatch(c class) (batch []*request) {
+func (w *writer) nextBatch(c class) (batch []*queuedWrite) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	ops, size, n := 0, 0, 0
@@ -226,7 +226,7 @@ func (w *writer) nextBatch(c class) (batch []*request) {
 		n++
 		w.slots.leave(r.slotRequest)
 		if r.wanted != nil && !r.wanted() {
-			finish([]*request{r}, 0, ErrUnsent)
+			finish([]*queuedWrite{r}, 0, ErrUnsent)
 			continue
 		}
 		ops, size = ops+len(r.ops), size+r.size()
@@ -237,7 +237,7 @@ func (w *writer) nextBatch(c class) (batch []*request) {
 }
 
 // remove takes r out of the queue, and reports whether it was still there.
-func (w *writer) remove(c class, r *request) bool {
+func (w *writer) remove(c class, r *queuedWrite) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i := slices.Index(w.queue[c], r)
@@ -251,7 +251,7 @@ func (w *writer) remove(c class, r *request) bool {
 
 // send writes batch. It sends again without the requests that Consul names as the
 // reason for a refusal, until each is written or refused.
-func (w *writer) send(s *slot, batch []*request) {
+func (w *writer) send(s *slot, batch []*queuedWrite) {
 	ctx := s.ctx
 	if s.class == stealing {
 		var cancel context.CancelFunc
@@ -264,7 +264,7 @@ func (w *writer) send(s *slot, batch []*request) {
 			finish(batch, index, err)
 			return
 		}
-		var rest []*request
+		var rest []*queuedWrite
 		for i, r := range batch {
 			reasons, ok := refused[i]
 			if !ok {
@@ -280,7 +280,7 @@ func (w *writer) send(s *slot, batch []*request) {
 }
 
 // finish tells the callers how their requests ended.
-func finish(batch []*request, index uint64, err error) {
+func finish(batch []*queuedWrite, index uint64, err error) {
 	for _, r := range batch {
 		r.index = index
 		if err != nil {
@@ -292,7 +292,7 @@ func finish(batch []*request, index uint64, err error) {
 
 // transact runs one transaction. Where Consul refuses it, refused has the reasons
 // by the position of the request they concern, at least one.
-func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, refused map[int][]string, err error) {
+func (w *writer) transact(ctx context.Context, batch []*queuedWrite) (index uint64, refused map[int][]string, err error) {
 	once, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	var txn api.TxnOps
@@ -304,7 +304,7 @@ func (w *writer) transact(ctx context.Context, batch []*request) (index uint64, 
 		}
 	}
 	options := query(once)
-	options.RequireConsistent = !slices.ContainsFunc(batch, (*request).writes) // a transaction of checks alone bypasses Raft
+	options.RequireConsistent = !slices.ContainsFunc(batch, (*queuedWrite).writes) // a transaction of checks alone bypasses Raft
 	ok, resp, _, err := w.api.Txn().Txn(txn, options)
 	switch {
 	case err != nil && errors.Is(context.Cause(ctx), errPreempted):

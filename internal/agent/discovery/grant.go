@@ -115,7 +115,7 @@ func (d Decision) Next(s Situation) Decision {
 func (e *entitlement) asked(ignored *Ignored) map[netip.Addr]Grant {
 	grants := make(map[netip.Addr]Grant, len(e.services))
 	for i := range e.Instances {
-		requests := slices.DeleteFunc(requestsOf(&e.Instances[i], e.Config, ignored), func(r request) bool {
+		requests := slices.DeleteFunc(requestsOf(&e.Instances[i], e.Config, ignored), func(r addressTag) bool {
 			err := e.grant(r.addr, r.Service, r.pool)
 			if err != nil {
 				ignored.add(r.Service, r.tag, err)

@@ -29,8 +29,8 @@ var (
 	errOutside = errors.New("the address is in no pool")
 )
 
-// request is a tag that asks for an address of a pool that its service may use.
-type request struct {
+// addressTag is a tag that asks for an address of a pool that its service may use.
+type addressTag struct {
 	*Instance
 	tag  string
 	addr netip.Addr
@@ -64,7 +64,7 @@ func shown(text string) string {
 }
 
 // requestsOf returns the requests of an instance, each address once, and adds its other tags to ignored.
-func requestsOf(i *Instance, cfg *config.Config, ignored *Ignored) (requests []request) {
+func requestsOf(i *Instance, cfg *config.Config, ignored *Ignored) (requests []addressTag) {
 	switch {
 	case len(i.Tags) > maxTags:
 		ignored.add(i.Service, i.Tags[0], errGreedy)
@@ -82,8 +82,8 @@ func requestsOf(i *Instance, cfg *config.Config, ignored *Ignored) (requests []r
 		switch {
 		case err != nil:
 			ignored.add(i.Service, tag, err)
-		case !slices.ContainsFunc(requests, func(r request) bool { return r.addr == addr }):
-			requests = append(requests, request{i, tag, addr, pool})
+		case !slices.ContainsFunc(requests, func(r addressTag) bool { return r.addr == addr }):
+			requests = append(requests, addressTag{i, tag, addr, pool})
 		}
 	}
 	return requests
@@ -103,10 +103,10 @@ func poolFor(cfg *config.Config, addr netip.Addr, service string) (*config.Pool,
 
 // groupOf names the group of an instance's addresses, or returns "" if it has only one. Instances of one service may
 // have different addresses, so the name has the lowest. No group block has a name with @.
-func groupOf(requests []request) string {
+func groupOf(requests []addressTag) string {
 	if len(requests) < 2 {
 		return ""
 	}
-	lowest := slices.MinFunc(requests, func(a, b request) int { return a.addr.Compare(b.addr) })
+	lowest := slices.MinFunc(requests, func(a, b addressTag) int { return a.addr.Compare(b.addr) })
 	return lowest.Service + "@" + lowest.addr.String()
 }
