@@ -21,7 +21,7 @@ var historyMutations = []mutation{
 	{
 		"the history counts the wait for a dead process's kernel as downtime",
 		"internal/agent/vip/takeover_prove.go",
-		"	if proof.Answered {", "	if proof.Answered {\n		f.gone = began",
+		"	t.requireSilence(proof, f.silent)", "	t.requireSilence(proof, f.silent)\n	if proof.Answered {\n		f.gone = began\n	}",
 		"the history of .* but the client has waited", "^kill( for long)?$",
 	},
 	{
