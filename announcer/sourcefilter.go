@@ -1,6 +1,7 @@
 package announcer
 
 import (
+	"cmp"
 	"maps"
 	"net"
 	"net/netip"
@@ -34,12 +35,13 @@ type sourceFilter struct {
 // A testedPath is what the tests of one host have shown.
 type testedPath struct {
 	host   Host
-	probed time.Time // of the test that has no result yet; zero: there is none
+	probed time.Time // of the oldest test that has no result yet; zero: there is none
 	misses int       // in a row
 	passed bool      // the host has answered a test
 }
 
-// probed records that a test was sent to a host.
+// probed records that a test was sent to a host. An earlier test that is still open keeps its time. Otherwise two callers
+// could replace each other's tests for ever, each just before the answer arrives.
 func (f *sourceFilter) probed(h Host, at time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -49,7 +51,8 @@ func (f *sourceFilter) probed(h Host, at time.Time) {
 	if f.paths[h.Addr] == nil {
 		f.paths[h.Addr] = new(testedPath)
 	}
-	f.paths[h.Addr].host, f.paths[h.Addr].probed = h, at
+	p := f.paths[h.Addr]
+	p.host, p.probed = h, cmp.Or(p.probed, at)
 }
 
 // answered records an answer to a probe for addr.

@@ -1,7 +1,9 @@
 package announcer
 
 import (
+	"context"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -53,6 +55,25 @@ func TestTrySourceFilter(t *testing.T) {
 			require.NoError(t, s.wire.SendReleased(t.Context(), vip, thirdMAC, Nonce{1}))
 			require.Equal(t, step.copies, s.sock.copies(), step.name)
 		}
+	})
+}
+
+// Each caller sends its next test while the other one still waits for an answer.
+func TestOverlappingTestsFindASourceFilter(t *testing.T) {
+	behindFilter(t, func(t *testing.T, s *scene, filters *atomic.Bool) {
+		const delay = 100 * time.Millisecond
+		filters.Store(true)
+		s.peer.delay = delay
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var callers sync.WaitGroup
+		for range 2 {
+			callers.Go(func() { s.wire.TrySourceFilter(ctx, []Host{peerHost}) })
+			time.Sleep(delay * 5 / 2)
+		}
+		callers.Wait()
+		require.NoError(t, ctx.Err())
+		require.True(t, s.wire.sender.filter.drops())
 	})
 }
 
