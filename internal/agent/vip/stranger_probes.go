@@ -55,7 +55,7 @@ type stranger struct {
 	// Owned by the address whose turn it is.
 	nextProbe time.Time
 	silent    bool     // it has not answered for the address of the last turn
-	hosts     []string // the members that reported another program at its latest answer; a virtual MAC moves from host to host
+	hosts     []string // the members whose program may have sent its latest answer; a virtual MAC moves from host to host
 }
 
 // awaitStranger is [lease.Lock].AwaitStranger.
@@ -128,7 +128,7 @@ func (s *stranger) takeTurn(ctx context.Context, on *segment) bool {
 		on.askAt(ctx, s.mac)
 		if s.awaitAnswer(ctx, claims) {
 			s.answers.Add(1)
-			s.silent, s.hosts = false, peer.OtherPrograms(keys, on.config().Addr().String())
+			s.silent, s.hosts = false, hostsOfProgram(keys, on.config().Addr().String(), s.mac)
 			return true
 		}
 		if ctx.Err() != nil {
@@ -151,6 +151,22 @@ func (s *stranger) missesNeeded(keys *leasestate.State, c *config.VIP) int {
 		return strangerMisses
 	}
 	return int(max(strangerStall, c.HostCheck.Interval*time.Duration(c.HostCheck.Misses)) / strangerRetry)
+}
+
+// hostsOfProgram returns the members that report another program, and may answer with a MAC. No member publishes VRRP's virtual
+// MAC, so that may belong to any of them.
+func hostsOfProgram(keys *leasestate.State, vip string, mac net.HardwareAddr) []string {
+	hosts := peer.OtherPrograms(keys, vip)
+	if isVRRP(mac) {
+		return hosts
+	}
+	sender := peer.MemberWith(keys, mac)
+	return slices.DeleteFunc(hosts, func(node string) bool { return node != sender })
+}
+
+// isVRRP reports whether a MAC is that of a virtual router (RFC 9568, section 7.3).
+func isVRRP(mac net.HardwareAddr) bool {
+	return bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 1}) || bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 2})
 }
 
 // programHasLetGo reports whether a living member knows an address, and no longer reports another program for it. While a host

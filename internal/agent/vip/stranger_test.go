@@ -79,7 +79,7 @@ type changingKeys struct {
 func (c *changingKeys) State() (*leasestate.State, <-chan struct{}) { return c.keys.Load(), nil }
 
 func (c *changingKeys) set(fields, session string) {
-	c.keys.Store(fixture.KeysWith(map[string][2]string{"p/.members/h3": {`{"node":"h3","session":"s3",` + fields + `}`, session}}))
+	c.keys.Store(fixture.KeysWith(map[string][2]string{"p/.members/h3": {`{"node":"h3","session":"s3","links":[{"macs":["02:00:00:00:00:33"]}],` + fields + `}`, session}}))
 }
 
 func TestHowLongAStrangerMustBeSilent(t *testing.T) {
@@ -89,28 +89,32 @@ func TestHowLongAStrangerMustBeSilent(t *testing.T) {
 		unfit    = `"ineligible":{"check web: no disk":["10.0.1.0"]}`
 		unaware  = `"vips":{}`
 		quick    = 300 * time.Millisecond
+
+		member, virtual, outside = "02:00:00:00:00:33", "00:00:5e:00:01:3d", "02:00:00:00:00:66"
 	)
 	for name, tt := range map[string]struct {
+		mac             string
 		answering       []string // what h3 says while the stranger answers
 		silent, session string   // and from then on
 		hostCheck, want time.Duration
 	}{
-		"a machine without an agent":        {[]string{contends}, contends, "s3", 0, 5 * time.Second},
-		"the same with a slow host check":   {[]string{contends}, contends, "s3", 8 * time.Second, 8 * time.Second},
-		"a member's program lets go":        {[]string{program}, contends, "s3", 8 * time.Second, quick},
-		"the same on an unfit member":       {[]string{program}, unfit, "s3", 0, quick},
-		"the member stalls":                 {[]string{program}, program, "s3", 0, 5 * time.Second},
-		"the member loses its session":      {[]string{program}, contends, "", 0, 5 * time.Second},
-		"the member forgets the address":    {[]string{program}, unaware, "s3", 0, 5 * time.Second},
-		"a virtual MAC has left the member": {[]string{program, contends}, contends, "s3", 0, 5 * time.Second},
-		"a virtual MAC has come to it":      {[]string{contends, program}, contends, "s3", 0, quick},
+		"a machine without an agent":        {outside, []string{contends}, contends, "s3", 0, 5 * time.Second},
+		"the same with a slow host check":   {outside, []string{contends}, contends, "s3", 8 * time.Second, 8 * time.Second},
+		"a member's program lets go":        {member, []string{program}, contends, "s3", 8 * time.Second, quick},
+		"the same on an unfit member":       {member, []string{program}, unfit, "s3", 0, quick},
+		"the stranger is not that program":  {outside, []string{program}, contends, "s3", 0, 5 * time.Second},
+		"the member stalls":                 {member, []string{program}, program, "s3", 0, 5 * time.Second},
+		"the member loses its session":      {member, []string{program}, contends, "", 0, 5 * time.Second},
+		"the member forgets the address":    {member, []string{program}, unaware, "s3", 0, 5 * time.Second},
+		"a virtual MAC has left the member": {virtual, []string{program, contends}, contends, "s3", 0, 5 * time.Second},
+		"a virtual MAC has come to it":      {virtual, []string{contends, program}, contends, "s3", 0, quick},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			wire, keys := &strangerWire{Wire: fixture.Wire{Claimed: make(chan announcer.Claim, 1)}}, &changingKeys{}
 			cfg := &config.VIP{Prefix: netip.MustParsePrefix("10.0.1.0/32"), HostCheck: config.HostCheck{Interval: tt.hostCheck / 4, Misses: 4}}
 			v := &VIP{env: Env{strangers: &strangers{}}, segment: segment{link: link.New(&net.Interface{}, wire), locks: keys, config: func() *config.VIP { return cfg }}}
 			var waiting sync.WaitGroup
-			waiting.Go(func() { v.awaitStranger(t.Context(), "00:00:5e:00:01:3d") })
+			waiting.Go(func() { v.awaitStranger(t.Context(), tt.mac) })
 			for _, fields := range tt.answering {
 				keys.set(fields, "s3")
 				time.Sleep(time.Second - time.Millisecond) // until just before a probe
