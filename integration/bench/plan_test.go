@@ -20,7 +20,7 @@ func only(expression string) options {
 func planned(o options) map[key]int {
 	runs := make(map[key]int)
 	alone, slow := o.plan()
-	for _, i := range append(alone, slow...) {
+	for _, i := range slices.Concat(alone, slow, o.servicePlan()) {
 		for _, p := range slices.Concat(i.trials...) {
 			runs[key{p.name(), i.scenario.name}]++
 		}
@@ -60,7 +60,6 @@ func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
 	defer cancel()
 	found := (&bench{options: everything}).measure(ctx)
 	want := len(everything.fleetPlan()) + len(everything.scalePlan()) + 3*len(everything.restPlan()) + 2 // the packets and the pool
-	want += len(serviceScenarios) * len(servicePeers) * everything.n
 	for _, n := range planned(everything) {
 		want += n
 	}

@@ -15,7 +15,7 @@ const summaryHead = "| failure | consul-vip | with `on_outage = \"failover\"` | 
 
 var (
 	summaryColumns = []peer{standard, failingOver, defaultVRRP, fastestVRRP}
-	summaryRows    = []string{plannedStop, processKilled, powerLoss, busyPort, leaderLoss, lossInOutage}
+	summaryRows    = []string{serviceCrash, plannedStop, processKilled, powerLoss, busyPort, leaderLoss, lossInOutage}
 
 	// summaryTable matches the README's table.
 	summaryTable = regexp.MustCompile(`(?m)^\| failure \| consul-vip \|.*\n(\|.*\n)*`)
@@ -79,7 +79,7 @@ func rounded(ms float64) string {
 
 // cellIn returns the page's cell of a failure and a peer.
 func cellIn(page, failure string, p peer) string {
-	for table := range strings.SplitSeq(failuresSection.in(page), "\n\n") {
+	for table := range strings.SplitSeq(failuresSection.in(page)+serviceSection.in(page), "\n\n") {
 		rows := strings.Split(table, "\n")
 		for _, row := range rows {
 			cells := strings.Split(row, "|")

@@ -38,13 +38,18 @@ func TestRewriteReadme(t *testing.T) {
 		{"consul-vip", carrierLoss}:           gaps(225),
 		{"consul-vip", lossInOutage}:          {{open: true}},
 		{"consul-vip failover", lossInOutage}: gaps(11000),
+	}, service: results{
+		{"consul-vip", serviceCrash}:       gaps(1500),
+		{"consul-vip 200ms", serviceCrash}: gaps(500),
+		{"keepalived 1s", serviceCrash}:    gaps(1100),
 	}})
 	file := filepath.Join(t.TempDir(), "README.md")
 	require.NoError(t, os.WriteFile(file, []byte("before\n\n| failure | consul-vip |\n| --- | --- |\n| old | 1 |\n\n| after |\n"), 0o644))
 	require.NoError(t, rewriteReadme(file, page))
 	got, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, "before\n\n"+summaryHead+`| power loss | 0.2 s | – | 3.6 s | – |
+	require.Equal(t, "before\n\n"+summaryHead+`| service crashes | 1.5 s | – | 1.1 s | – |
+| power loss | 0.2 s | – | 3.6 s | – |
 | power loss while Consul is down | stays down | 11 s | – | – |
 
 | after |

@@ -27,6 +27,7 @@ const (
 
 // The names of the scenarios that a table or a text mentions.
 const (
+	serviceCrash  = "service crashes"
 	plannedStop   = "planned stop"
 	agentRestart  = "restart of the agent"
 	processKilled = "process killed"

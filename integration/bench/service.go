@@ -32,12 +32,12 @@ type checkingPeer interface {
 }
 
 var (
-	servicePeers = []peer{standard, forIngress, defaultVRRP, likeVRRP}
+	servicePeers = []peer{standard, failingOver, forIngress, defaultVRRP, fastestVRRP, likeVRRP}
 
 	// serviceScenarios are the failures of the web server behind the address. Each peer runs alone, because the
 	// time of the failure depends on its checks.
 	serviceScenarios = []scenario{
-		{name: "service crashes", watch: shortWatch, service: true, cause: signalService(syscall.SIGKILL)},
+		{name: serviceCrash, watch: shortWatch, service: true, cause: signalService(syscall.SIGKILL)},
 		{name: "service hangs", watch: shortWatch, service: true, cause: signalService(syscall.SIGSTOP)},
 	}
 )
@@ -97,8 +97,8 @@ func (f findings) serviceSection() string {
 
 const serviceText = `
 A figure is the time in which a client gets no page from nginx, in milliseconds. Most of it passes until
-[the check](../guides/services.md) fails. The first column has an ` + "`http`" + ` check with the defaults, and the second sets
-` + "`interval = \"200ms\"`, `timeout = \"500ms\"` and `fall = 3`. The last two run `curl` with the defaults of `vrrp_script`" + `:
+[the check](../guides/services.md) fails. The first two columns have an ` + "`http`" + ` check with the defaults, and the third sets
+` + "`interval = \"200ms\"`, `timeout = \"500ms\"` and `fall = 3`. The last three run `curl` with the defaults of `vrrp_script`" + `:
 once a second, and one failure counts.
 
 `
