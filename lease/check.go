@@ -147,10 +147,14 @@ func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	if !*stale && !consul.UnknownCheck(err) {
 		return err
 	}
+	firstTry := !*stale
 	*stale = true
 	once, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	if err := c.process.consul.Register(once, c.service()); err != nil {
+		if firstTry { // once Consul 1.14 has tried to sync under a new node ID, every registration of this service fails
+			c.process.warnOfNewID(ctx)
+		}
 		return err
 	}
 	*stale = false

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -182,4 +183,31 @@ func TestNoRestartAfterTheConsulAgentHasChanged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNewNodeIDIsLoggedAlthoughTheRegistrationFails(t *testing.T) {
+	watched(t, func(t *testing.T) {
+		f := simconsul.New(t)
+		client, closeClient := f.Client(consul.Transport)
+		defer closeClient()
+		var log strings.Builder
+		k := New(Config{
+			Client: consul.New(client, nil), Prefix: "p", Service: "s", SessionTTL: ttl, CheckTTL: 5 * time.Second,
+			Logger: hclog.New(&hclog.LoggerOptions{Output: &log}),
+		})
+		f.On(agentIs("h1", "a", "10.0.0.1"))
+		require.NoError(t, k.identify(t.Context()))
+
+		f.On(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == register {
+				panic(http.ErrAbortHandler)
+			}
+			return agentIs("h1", "b", "10.0.0.1")(w, r) || simconsul.Answer(http.StatusNotFound, "text/plain", "Unknown check ID")(w, r)
+		})
+		stale := false
+		for range 3 {
+			require.Error(t, k.check.pass(t.Context(), &stale))
+		}
+		assert.Equal(t, 1, strings.Count(log.String(), "has a new node ID"))
+	})
 }

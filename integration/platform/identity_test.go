@@ -126,7 +126,7 @@ func TestNewNodeID(t *testing.T) {
 		first, killed := s.Store.Session(), time.Now()
 		s.NoError(consul.Kill())
 		s.NoError(consul.Wipe())
-		s.NoError(consul.Start())
+		startAndRegisterFirst(s, consul)
 		s.Retry("asking the servers", func() error {
 			_, err := consul.API.Status().Leader()
 			return err
@@ -157,6 +157,22 @@ func TestNewNodeID(t *testing.T) {
 		s.NoError(next.Kill())
 		s.Await(s.Store.SessionGone(session)) // by its check
 	})
+}
+
+// startAndRegisterFirst keeps a wiped Consul agent from syncing with the servers until consul-vip has registered its service again.
+// If the sync comes first, Consul 1.14 refuses that service, and no new process on the host becomes a member before the cure.
+func startAndRegisterFirst(s *scene.Scene, consul *lab.ConsulAgent) {
+	s.T.Helper()
+	s.NoError(consul.Host.Filter(s.T.Context(), `table inet lab {
+		chain out { type filter hook output priority 0; tcp dport 8300 reject with tcp reset; }
+	}
+	`))
+	s.NoError(consul.Start())
+	s.Await(scene.Expect("the service to be registered again", func() error {
+		_, _, err := consul.API.Agent().Service(s.Name+"-"+consul.Host.Name, nil)
+		return err
+	}))
+	s.NoError(consul.Host.Heal(s.T.Context()))
 }
 
 // nodeFailed is met when Consul has noticed that the agent of a host is gone. Until then it refuses another node
