@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/lib/vrrp"
 )
 
 // Identity holds this host's MACs, addresses and gateways on one link. Its lists are sorted,
@@ -124,11 +126,10 @@ func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
 }
 
 // isHostMAC reports whether m identifies one host. It must have six bytes, and be neither
-// zero, nor multicast, nor a VRRP MAC, which moves from host to host (RFC 9568, section 7.3).
+// zero, nor multicast, nor a VRRP MAC, which moves from host to host.
 func isHostMAC(m net.HardwareAddr) bool {
 	const group = 1
-	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 &&
-		!bytes.HasPrefix(m, []byte{0, 0, 0x5e, 0, 1}) && !bytes.HasPrefix(m, []byte{0, 0, 0x5e, 0, 2})
+	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 && !vrrp.IsVirtualMAC(m)
 }
 
 // stackOf returns the indexes of the links that carry l's frames: l itself, the links below

@@ -14,6 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/vrrp"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -157,16 +158,11 @@ func (s *stranger) missesNeeded(keys *leasestate.State, c *config.VIP) int {
 // MAC, so that may belong to any of them.
 func hostsOfProgram(keys *leasestate.State, vip string, mac net.HardwareAddr) []string {
 	hosts := peer.OtherPrograms(keys, vip)
-	if isVRRP(mac) {
+	if vrrp.IsVirtualMAC(mac) {
 		return hosts
 	}
 	sender := peer.MemberWith(keys, mac)
 	return slices.DeleteFunc(hosts, func(node string) bool { return node != sender })
-}
-
-// isVRRP reports whether a MAC is that of a virtual router (RFC 9568, section 7.3).
-func isVRRP(mac net.HardwareAddr) bool {
-	return bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 1}) || bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 2})
 }
 
 // programHasLetGo reports whether a living member knows an address, and no longer reports another program for it. While a host
