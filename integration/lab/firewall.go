@@ -29,7 +29,12 @@ func (h *Host) CutOff(ctx context.Context) error {
 	return h.Filter(ctx, fmt.Sprintf(consulRules, h.ConsulInterface))
 }
 
-// Heal undoes CutOff.
+// RefuseRPC makes the host's requests to Consul's servers fail at once. Its gossip goes on.
+func (h *Host) RefuseRPC(ctx context.Context) error {
+	return h.Filter(ctx, "table inet lab { chain out { type filter hook output priority 0; tcp dport 8300 reject with tcp reset; }; }\n")
+}
+
+// Heal undoes CutOff and RefuseRPC.
 func (h *Host) Heal(ctx context.Context) error { return h.Filter(ctx, "delete table inet lab\n") }
 
 // Filter changes the host's firewall by nftables rules, as "nft -f" does.

@@ -163,10 +163,7 @@ func TestNewNodeID(t *testing.T) {
 // If the sync comes first, Consul 1.14 refuses that service, and no new process on the host becomes a member before the cure.
 func startAndRegisterFirst(s *scene.Scene, consul *lab.ConsulAgent) {
 	s.T.Helper()
-	s.NoError(consul.Host.Filter(s.T.Context(), `table inet lab {
-		chain out { type filter hook output priority 0; tcp dport 8300 reject with tcp reset; }
-	}
-	`))
+	s.NoError(consul.Host.RefuseRPC(s.T.Context()))
 	s.NoError(consul.Start())
 	s.Await(scene.Expect("the service to be registered again", func() error {
 		_, _, err := consul.API.Agent().Service(s.Name+"-"+consul.Host.Name, nil)

@@ -137,9 +137,8 @@ func TestPatroniOutage(t *testing.T) {
 // can answer that a session does not exist, and Patroni then demotes its primary.
 func (s *databaseScene) startServers() {
 	s.T.Helper()
-	const refuseRPC = "table inet lab { chain out { type filter hook output priority 0; tcp dport 8300 reject with tcp reset; }; }\n"
 	for _, h := range s.Servers {
-		s.NoError(h.Filter(s.T.Context(), refuseRPC))
+		s.NoError(h.RefuseRPC(s.T.Context()))
 	}
 	for _, server := range s.Cluster.Servers {
 		s.NoError(server.Start())
