@@ -64,6 +64,7 @@ func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
 		want += n
 	}
 	require.Equal(t, want, found.failed())
+	require.Equal(t, len(serviceScenarios)*len(servicePeers)*everything.n, found.service.failed())
 	page := report(machine{}, everything, found)
 	require.Contains(t, page, "| process killed | 5 failed |")
 	require.Contains(t, page, "| planned stop: all have moved, s | 3 failed |")
