@@ -74,6 +74,13 @@ var excuses = []*excuse{
 		when:   "the switch drops probes, and a host binds whose keys, saved or from Consul, have never named the other owner",
 		covers: "that address, with failover, or with keep and an erased record", bound: untilDeadline, manual: "docs/internals/rare-cases.md#members-that-do-not-know-each-other",
 	},
+	// Only a ping would find that stand-in. A proof for every member would send one, but it would delay each boot without Consul,
+	// by half a second if a member is silent.
+	{
+		name:   unheardStandIn,
+		when:   "a stand-in's process is dead, its ARP answers are dropped, and a host binds that has started or reloaded since it stood in",
+		covers: "that address, with failover; dead_man comes on top of the bound", bound: bound{lasts: latestRemoval}, manual: "docs/internals/rare-cases.md#an-unheard-stand-in",
+	},
 	{
 		name:   keepersApart,
 		when:   "two owners have outlasted their excuse, and cannot hear each other",
@@ -393,6 +400,7 @@ const (
 	boundByOther        = "bound by another program"
 	besideStranger      = "beside a stranger"
 	unknownMember       = "unknown member"
+	unheardStandIn      = "unheard stand-in"
 	keepersApart        = "keepers apart"
 	lateWrite           = "late write"
 	muteVictim          = "mute victim"

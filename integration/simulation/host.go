@@ -89,6 +89,7 @@ type process struct {
 	done     chan struct{}
 
 	acquaintances acquaintances
+	reread        atomic.Int64 // a time.Duration: when it has last read its configuration again; needs no mutex
 
 	restarts  bool           // it was told of a planned restart
 	hurried   bool           // it may have given up waiting for its moves and hooks
@@ -144,6 +145,7 @@ func (p *process) reloads() {
 		cfg, noReload := p.host.config, p.noReload
 		p.host.cluster.mu.Unlock()
 		if !noReload {
+			p.reread.Store(int64(p.host.cluster.log.elapsed()))
 			send(p, p.reload, p.host.withPools(cfg))
 		}
 	}
