@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"slices"
+	"net/netip"
 	"sync"
 )
 
@@ -56,16 +56,13 @@ func (h *host) isNamedIn(keys []byte) bool {
 
 // excuseUnknownMember grants an excuse to two owners, if the one that has just bound the address could not ask the other one. With
 // keep, the lock's record names every owner unless it was erased. Call it with the network's mutex held.
-func (c *cluster) excuseUnknownMember(o *overlap) {
-	if !c.net.segment.suppression.dropsBroadcastProbes() || len(o.owners) != 2 || !slices.Contains(c.addrs, o.addr) {
+func (c *cluster) excuseUnknownMember(addr netip.Addr, binder, other *host) {
+	if !c.net.segment.suppression.dropsBroadcastProbes() {
 		return
 	}
-	v, erased := c.vipOf(o.addr), c.ledger.custodyOf(c.lockOf(o.addr)).erased
-	for i, k := range o.owners {
-		p, other := c.named(k.name).latest.Load(), c.named(o.owners[1-i].name)
-		unrecorded := v.FailoverOnOutage || v.KeepOnOutage && erased > other.kernel.addresses[o.addr].added
-		if k.addresses[o.addr].added == o.since && unrecorded && p != nil && other != c.gone && p.acquaintances.lack(other) {
-			c.net.grant(unknownMember, grant{host: k.name, addr: o.addr})()
-		}
+	v, erased := c.vipOf(addr), c.ledger.custodyOf(c.lockOf(addr)).erased
+	unrecorded := v.FailoverOnOutage || v.KeepOnOutage && erased > other.kernel.addresses[addr].added
+	if p := binder.latest.Load(); unrecorded && p != nil && other != c.gone && p.acquaintances.lack(other) {
+		c.net.grant(unknownMember, grant{host: binder.name, addr: addr})()
 	}
 }

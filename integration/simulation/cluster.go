@@ -171,8 +171,7 @@ func newClusterOf(seed uint64, draw *rand.Rand, base config.Config, hosts int) *
 	log := newJournal()
 	c := &cluster{log: log, net: newNetwork(log, seed), rand: rand.New(rand.NewPCG(seed, 2)), keys: state.NewKeys("consul-vip"), base: base, theme: drawTheme(seed), takes: newTakes()}
 	c.net.client.violated, c.net.client.judge = c.violate, func(o *overlap) {
-		c.excuseUnknownMember(o)
-		c.excuseUnheardStandIn(o)
+		c.excuseBind(o)
 		c.judgeBind(o)
 	}
 	c.net.segment.noise = drawNoise(rand.New(rand.NewPCG(seed, 8)), c.theme)

@@ -74,8 +74,8 @@ var excuses = []*excuse{
 		when:   "the switch drops probes, and a host binds whose keys, saved or from Consul, have never named the other owner",
 		covers: "that address, with failover, or with keep and an erased record", bound: untilDeadline, manual: "docs/internals/rare-cases.md#members-that-do-not-know-each-other",
 	},
-	// Only a ping would find that stand-in. A proof for every member would send one, but it would delay each boot without Consul,
-	// by half a second if a member is silent.
+	// Only a ping would find that stand-in. A proof for every member would send one, but it would delay some boots without Consul,
+	// by half a second if a member is on another segment.
 	{
 		name:   unheardStandIn,
 		when:   "a stand-in's process is dead, its ARP answers are dropped, and a host binds that has started or reloaded since it stood in",

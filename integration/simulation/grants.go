@@ -47,6 +47,20 @@ func (c *cluster) excuseSplit() (end func()) {
 	return c.net.grant(splitSegment, grant{sides: maps.Clone(c.net.segment.sides), after: bindsWithin})
 }
 
+// excuseBind grants the excuses of a host that has just bound an address, and could not know of the other owner.
+func (c *cluster) excuseBind(o *overlap) {
+	if len(o.owners) != 2 || !slices.Contains(c.addrs, o.addr) {
+		return
+	}
+	for i, k := range o.owners {
+		if k.addresses[o.addr].added == o.since {
+			binder, other := c.named(k.name), c.named(o.owners[1-i].name)
+			c.excuseUnknownMember(o.addr, binder, other)
+			c.excuseUnheardStandIn(o.addr, binder, other)
+		}
+	}
+}
+
 // requestIsLate reports whether the request that the kernel carries out now is late. The process cannot have looked at
 // the clock in between.
 func (n *network) requestIsLate(k *kernel) bool {
