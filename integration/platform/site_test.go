@@ -59,7 +59,16 @@ func newSite(t *testing.T, c lab.ClusterConfig, installs func(*scene.System)) *s
 	}
 	s.ConsulReady()
 	s.nomadIsReady(s.systems[0])
+	s.nomadFindsConsul()
 	return s
+}
+
+// nomadFindsConsul waits until every client can run a job with a service. A client that has started before Consul
+// is listed as ready at once, but looks for Consul again only after 15 s.
+func (s *site) nomadFindsConsul() {
+	s.T.Helper()
+	const attributes = "nomad node status -quiet | xargs -n 1 nomad node status -verbose"
+	s.AwaitWithin(2*scene.Soon, s.prints(s.systems[0], attributes, `(?s)(\nconsul\.version .*){3}`))
 }
 
 // boot boots a host. It does not wait for Consul or Nomad.
