@@ -89,7 +89,7 @@ type process struct {
 	done     chan struct{}
 
 	acquaintances acquaintances
-	reread        atomic.Int64 // a time.Duration: when it has last read its configuration again; needs no mutex
+	configured    configuredSince
 
 	restarts  bool           // it was told of a planned restart
 	hurried   bool           // it may have given up waiting for its moves and hooks
@@ -129,6 +129,7 @@ func (h *host) start() {
 		segment.awaited = append(segment.awaited, h.cluster.excuseHost(startedInStall, h.name))
 	}
 	cfg := h.config
+	p.configured.note(cfg, p.began)
 	h.cluster.processes.Go(p.reloads)
 	h.cluster.processes.Go(func() { p.run(ctx, cfg) })
 }
@@ -145,7 +146,7 @@ func (p *process) reloads() {
 		cfg, noReload := p.host.config, p.noReload
 		p.host.cluster.mu.Unlock()
 		if !noReload {
-			p.reread.Store(int64(p.host.cluster.log.elapsed()))
+			p.configured.note(cfg, p.host.cluster.log.elapsed())
 			send(p, p.reload, p.host.withPools(cfg))
 		}
 	}

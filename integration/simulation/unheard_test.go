@@ -57,3 +57,15 @@ func TestUnheardStandIn(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAnAddedAddressIsNew(t *testing.T) {
+	both := site{moreAddrs: 1}.config("failover")
+	kept, added := both.VIPs[0].Addr(), both.VIPs[1].Addr()
+	var since configuredSince
+	since.note(&both, sec)
+	since.note(&config.Config{VIPs: both.VIPs[:1]}, 2*sec)
+	since.note(&both, 3*sec)
+	since.note(&both, 4*sec)
+	assert.Equal(t, sec, since.of(kept))
+	assert.Equal(t, 3*sec, since.of(added))
+}
