@@ -224,7 +224,7 @@ func testWithoutHistory(t *testing.T, w *lab.Lab) {
 	s.Await(s.OwnedBy(h1))
 	s.Await(scene.Mentions(p, "keeps no history"))
 	s.Contains(s.CLI.Fail(h1, "history", "-token="+token.SecretID).Stderr, strings.Replace(missing, "write", "read", 1))
-	out, _ := h1.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + file, "-token=" + token.SecretID}})
+	out, _ := s.CLI.RunPastStalls(h1, lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + file, "-token=" + token.SecretID}})
 	s.Regexp(`warning +acl .*\n.*\n +fix: `+regexp.QuoteMeta(missing), string(out))
 	s.Stop(p)
 	s.Equal([]string{missing + ", so this node keeps no history"}, rules(p))

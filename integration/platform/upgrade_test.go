@@ -98,7 +98,7 @@ func (u *upgrade) start(h *lab.Host, bin string) {
 // operate runs a command of a version, which must succeed.
 func (u *upgrade) operate(bin string, args ...string) {
 	u.T.Helper()
-	out, err := u.Servers[0].Run(u.T.Context(), lab.Command{Args: slices.Concat([]string{bin}, args, []string{"-prefix=" + u.Name})})
+	out, err := u.CLI.RunPastStalls(u.Servers[0], lab.Command{Args: slices.Concat([]string{bin}, args, []string{"-prefix=" + u.Name})})
 	u.NoError(err, "%q of the %s version: %s", args, u.names[bin], out)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -20,10 +21,14 @@ type Result struct {
 	Stdout, Stderr string
 }
 
+func (cli CLI) command(args []string) lab.Command {
+	return lab.Command{Args: slices.Concat([]string{cli.s.ConsulVIP}, args, []string{"-prefix=" + cli.s.Name})}
+}
+
 // Run runs a command of consul-vip about the scene on a host.
 func (cli CLI) Run(h *lab.Host, args ...string) Result {
 	cli.s.T.Helper()
-	out, err := h.Run(cli.s.T.Context(), lab.Command{Args: append([]string{cli.s.ConsulVIP}, append(args, "-prefix="+cli.s.Name)...)})
+	out, err := h.Run(cli.s.T.Context(), cli.command(args))
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		return Result{exit.ExitCode(), string(out), err.Error()}
@@ -35,10 +40,10 @@ func (cli CLI) Run(h *lab.Host, args ...string) Result {
 // Succeed runs a command that must succeed and returns what it printed.
 func (cli CLI) Succeed(h *lab.Host, args ...string) string {
 	cli.s.T.Helper()
-	r := cli.Run(h, args...)
-	cli.s.Zero(r.Code, "exit code of %q: %s", args, r.Stderr)
-	cli.s.T.Logf("%q: %s", args, r.Stdout)
-	return r.Stdout
+	out, err := cli.RunPastStalls(h, cli.command(args))
+	cli.s.NoError(err)
+	cli.s.T.Logf("%q: %s", args, out)
+	return string(out)
 }
 
 // Fail runs a command that must fail and returns how it ended.

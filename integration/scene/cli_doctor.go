@@ -21,7 +21,7 @@ func (cli CLI) Doctor(h *lab.Host, args ...string) []Finding {
 // Findings runs doctor, and checks that its exit code says whether it has found a problem.
 func (cli CLI) Findings(h *lab.Host, c lab.Command) (all []Finding) {
 	cli.s.T.Helper()
-	out, err := h.Run(cli.s.T.Context(), c)
+	out, err := cli.RunPastStalls(h, c)
 	cli.s.NoError(json.Unmarshal(out, &all), "%s: %v", out, err)
 	if len(WithStatus(all, "problem")) == 0 {
 		cli.s.NoError(err)

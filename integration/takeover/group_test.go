@@ -234,7 +234,7 @@ func TestGroupsComeAndGo(t *testing.T) {
 	grouped, before := s.Head(scene.Config{})+scene.GroupBlock("web", "", web...)+scene.GroupBlock("db", "", db...), s.Store.Indexes()
 	reload(grouped, h1, h2)
 	s.Await(s.CLI.NoteSays(h1, "members disagree about group web: h3 runs an older version without groups"))
-	doctor, _ := h1.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + s.Configure(h1, grouped)}})
+	doctor, _ := s.CLI.RunPastStalls(h1, lab.Command{Args: []string{s.ConsulVIP, "doctor", "-config=" + s.Configure(h1, grouped)}})
 	s.Contains(string(doctor), "members disagree about group db: h3 runs an older version")
 	s.Pass(scene.Calm)
 	s.Equal(before, s.Store.Indexes(), "nothing moves while the members disagree")
