@@ -94,6 +94,8 @@ for release in "$@"; do
 		-kernel "$cache/$release/boot/vmlinuz-$version" -initrd "$work/$release.img" \
 		-append 'console=ttyS0 quiet panic=-1' </dev/null | tr -d '\r' >"$work/$release.log" || true
 	sed -n '/^exit /,$p' "$work/$release.log"
+	# If the machine ended before its first result, only its console says why. The firmware's codes would clear the terminal.
+	grep -q '^exit ' "$work/$release.log" || cat -v "$work/$release.log"
 	for package in $packages restart; do
 		grep -q "^exit 0 of $package\$" "$work/$release.log" || failed=1
 	done
