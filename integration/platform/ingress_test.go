@@ -44,9 +44,8 @@ func TestIngressTutorial(t *testing.T) {
 	s.Await(s.prints(first, "consul-vip doctor", `ok +checks +this host passes`))
 
 	client := visitor{s.Client, traefikPing}
-	kill, history := s.page.next("alloc="), s.page.transcript("consul-vip history")
-	tries(s.Scene, "the kill of Traefik", func() { s.killsTraefik(client, kill) })
-	s.shows(history, first)
+	s.moves("the kill of Traefik", client, s.byCommand("alloc="))
+	s.shows(s.page.transcript("consul-vip history"), first)
 
 	tries(s.Scene, "an update of Traefik", s.updatesTraefik)
 	tries(s.Scene, "a restart of Consul", s.restartsConsul)
@@ -105,20 +104,6 @@ func (s *ingress) obeysDoctor() {
 		s.does(b, withOwnAddress(fix, h))
 		s.Await(s.prints(b, doctor[0].command, `ok +consul-bind`))
 		s.shows(voters, b)
-	}
-}
-
-// killsTraefik requires a move whose DOWN some host has measured, as on the page. If Consul is slow, the owner unbinds before it
-// transfers the lock. Only a successor that stands in has then seen both ends of the gap.
-func (s *ingress) killsTraefik(client visitor, command string) {
-	s.allContend()
-	began, tasks := time.Now(), s.tasks()
-	owner, successor := s.moves("the kill of Traefik", client, func(b *scene.System) { s.does(b, command) })
-	s.Await(tasks.logs(owner.Host, began, "released the address"))
-	unboundFirst := tasks.logs(owner.Host, began, `"reason":"left to `).Seen() == nil
-	stoodIn := tasks.logs(successor.Host, began, "serving the address without its lock").Seen() == nil
-	if unboundFirst && !stoodIn {
-		s.ActedWithoutConsul(owner.Host)
 	}
 }
 

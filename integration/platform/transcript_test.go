@@ -46,13 +46,17 @@ func (r *recipe) shows(transcript []exchange, on ...*scene.System) {
 	}
 }
 
+const duration = `<?\b\d[\d.]*m?s\b`
+
 // varying are the kinds of values that differ from run to run. Each stands for any other of its kind.
 var varying = []struct {
 	kind  string
 	value *regexp.Regexp
 }{
 	{"time", regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]{8}Z`)},
-	{"duration", regexp.MustCompile(`<?\b\d[\d.]*m?s\b`)},
+	// history has a dash under DOWN if no host has seen both ends of the gap, as when Consul was slow.
+	{"failed check and its gap", regexp.MustCompile(`\bfailed-check +(-|` + duration + `)`)},
+	{"duration", regexp.MustCompile(duration)},
 	{"id", regexp.MustCompile(`\b[0-9a-f]{8}-[0-9a-f-]{27}\b`)},
 	{"mac", regexp.MustCompile(`\b[0-9a-f]{2}(:[0-9a-f]{2}){5}\b`)},
 	{"host", regexp.MustCompile(`\bh[1-3]\b`)},
@@ -100,5 +104,18 @@ func TestCompareOutput(t *testing.T) {
 		"... held ...\n... held ...": false,
 	} {
 		assert.Equal(t, same, compareOutput(shown, printed) == nil, shown)
+	}
+}
+
+func TestCompareOutputAcceptsAGapThatNobodyMeasured(t *testing.T) {
+	const shown = "h1  h2  failed-check  <1ms  check answers: timeout"
+	for printed, same := range map[string]bool{
+		"h2  h3  failed-check  12ms  check answers: timeout": true,
+		"h2  h3  failed-check  -     check answers: timeout": true,
+		"h2  h3  failed-check        check answers: timeout": false,
+		"h2  h3  dead-host     -     check answers: timeout": false,
+		"-   h3  failed-check  -     check answers: timeout": false,
+	} {
+		assert.Equal(t, same, compareOutput(shown, printed) == nil, printed)
 	}
 }

@@ -49,13 +49,6 @@ func (c *Checks) StartedLate(took, allowed time.Duration) {
 	tryAgain(c.T, fmt.Sprintf("expected the supervisor to start the program within %v, saw it take %v", allowed, took.Round(time.Millisecond)))
 }
 
-// ActedWithoutConsul skips a test in which an agent with "failover" has not waited for Consul, and [Tries] repeats it. A busy
-// leader easily takes longer than the 50 ms that the agent allows.
-func (c *Checks) ActedWithoutConsul(h *lab.Host) {
-	c.T.Helper()
-	tryAgain(c.T, fmt.Sprintf("expected Consul's leader to answer %s in time, saw that host act without Consul", h.Name))
-}
-
 // excuses reports whether the machine has stalled for enough of a time to be the cause of a miss.
 func excuses(stalled, allowed time.Duration) bool {
 	return allowed > 0 && stalled >= allowed/excusingPart
