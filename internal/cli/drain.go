@@ -178,6 +178,8 @@ func (c *undrainCommand) Help() string {
 
     consul kv delete consul-vip/.drain/h1
 
+  It tells you if no agent runs on the node, as after a drain in Nomad.
+
   It needs write access to that key, and read access to the other keys and,
   without -node, to the agent.
 
@@ -192,14 +194,18 @@ func (c *undrainCommand) Run(args []string) int {
 			return err
 		}
 		text := node + " may take addresses again"
+		keys, unread := o.State(ctx) // only for the text, so a failure is none of the command
 		if !was {
 			text = node + " was not drained"
-			if keys, err := o.State(ctx); err == nil {
+			if unread == nil {
 				if err := notOneNode(keys, node); err != nil {
 					return err
 				}
 				text += operator.DidYouMean(node, slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Drains)))
 			}
+		} else if unread == nil && !keys.Filtered && keys.Members[node].Session == "" {
+			text = node + " is no longer drained, but no agent runs there, or it has not reached Consul yet. " +
+				"Under Nomad, run this on that host: nomad node eligibility -self -enable"
 		}
 		return f.print(c.stdout, drainResult{node, false, []result{}, []obstacle{}}, text+"\n")
 	})

@@ -87,15 +87,12 @@ func (s *State) whyStray(key string, known map[string]bool) (name, why string) {
 	return "", ""
 }
 
+// whyStrayDrain accepts a node that is no member, because a stopped agent deletes its member key, and stays drained.
 func (s *State) whyStrayDrain(key, node string) string {
 	_, member := s.Members[node]
 	if _, former := s.Former[node]; !member && !former {
-		nodes := s.nodesLike(node)
-		switch {
-		case len(nodes) > 0:
+		if nodes := s.nodesLike(node); len(nodes) > 0 {
 			node = slices.Min(nodes)
-		case !s.Filtered:
-			return "no member has this name now"
 		}
 	}
 	if key != s.keys.Drain(node) {

@@ -25,11 +25,12 @@ func TestStrays(t *testing.T) {
 		{".drain/H1", "", "", "write p/.drain/h1"},
 		{".drain/h1.example.com", "", "", "write p/.drain/h1"},
 		{"drain/h1", "", "", "write p/.drain/h1"},
-		{".drain/h11", "", "", "no member has this name now"},
+		{"drain/h2", "", "", "write p/.drain/h2"},
 
 		{key: "10.77.0.100/pin", value: "h2"},
 		{key: "10.77.0.100/release", value: "h1"},
 		{key: ".drain/h1"},
+		{key: ".drain/h2"}, // its agent is stopped, or has not started yet
 		{key: ""},
 		{key: "10.77.0.100/"},
 		{key: "longer/10.77.0.100/pin", value: "h2"},
