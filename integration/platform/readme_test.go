@@ -70,7 +70,7 @@ func (r *recipe) doctorSeesTheJob(b *scene.System) {
 	r.Await(r.prints(b, "consul-vip doctor", same))
 	r.Await(r.prints(b, "consul-vip doctor -config=vip.hcl", same))
 	write(b, "changed.hcl", `vip "10.77.0.100" { priority = 5 }`)
-	r.Regexp(`differ in priority\n.*\n +fix: print and run the job again`, r.does(b, "! consul-vip doctor -config=changed.hcl"))
+	r.Regexp(`differ in priority\n.*either may be the old one.*\n +fix: only if .* newer one, print and run the job again`, r.does(b, "! consul-vip doctor -config=changed.hcl"))
 }
 
 // usesTheLock reads the owner with Consul's command line. Then it borrows the address, and gives it back as by Ctrl-C.

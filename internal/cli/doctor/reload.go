@@ -62,16 +62,18 @@ func unloaded(f *Facts) []Finding {
 }
 
 // notApplied describes settings in which the running agent differs, with the cure that its supervisor offers.
+// The configuration may be a forgotten copy, and nothing tells which side is newer.
 func (f *Facts) notApplied(settings string) []Finding {
 	finding := Finding{
 		Status: Problem, Found: fmt.Sprintf("the running agent of %s and this configuration differ in %s", cmp.Or(f.node(), "this host"), settings),
-		Cost: "the change takes effect by surprise, at the agent's next restart",
+		Cost: "either may be the old one; a change in the agent's own files takes effect by surprise, at its next restart",
 		Fix: "systemctl reload consul-vip, or restart it for a key that needs that; if the agent has CONSUL_VIP_ variables, give doctor the same; " +
 			"under Nomad, run doctor as root",
 	}
 	if f.Task != nil {
-		finding.Cost = "the agent goes on with its old settings"
-		finding.Fix = "print and run the job again; if the job has the change already: " + shell("nomad", "alloc", "restart", f.Task.allocation())
+		finding.Cost = "either may be the old one; a job from an old file undoes later changes, and removes the addresses that the file lacks"
+		finding.Fix = "only if this configuration is the newer one, print and run the job again; nomad job plan shows what would change; " +
+			"if the job has the change already: " + shell("nomad", "alloc", "restart", f.Task.allocation())
 	}
 	return []Finding{finding}
 }

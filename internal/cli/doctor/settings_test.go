@@ -55,7 +55,11 @@ func TestReload(t *testing.T) {
 	edited := func(f *Facts) {
 		f.Config = fixture.Config(t, "data_dir = \"/d\"\nhook \"x\" {\non = [\"fit\"]\ncommand = [\"a\"]\n}", vip4, "10.77.0.101")
 	}
+	underNomad := func(f *Facts) { bySocket("")(f); f.Task = new(Task) }
 	expect(t, "reload", map[string]situation{
+		"an old copy":    {bySocket(""), Problem, "either may be the old one"},
+		"an old file":    {underNomad, Problem, "either may be the old one; a job from an old file"},
+		"an old job":     {underNomad, Problem, "only if this configuration is the newer one, print and run the job again"},
 		"new blocks":     {func(f *Facts) { bySocket("")(f); edited(f) }, Problem, `differ in data_dir, the hooks, hook "x", vip 10.77.0.101`},
 		"no socket, new": {func(f *Facts) { f.join(running(t, 1, "")); edited(f) }, Problem, "differ in data_dir, the hooks, vip 10.77.0.101\n"},
 		"refused":        {func(f *Facts) { f.Inferred, f.Agent = true, &status.Snapshot{ReloadFailed: "no"} }, Problem, "refused its last reload: no"},

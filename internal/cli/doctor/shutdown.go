@@ -13,6 +13,9 @@ import (
 // stopArguments are those of the ExecStop in examples/consul-shutdown.conf.
 const stopArguments = " stop -if-shutting-down"
 
+// stopProgram finds the program of each command in what systemctl shows.
+var stopProgram = regexp.MustCompile(`(?m)^ExecStop=\{ path=(\S+)`)
+
 // Shutdown is how systemd stops Consul on this host.
 type Shutdown struct {
 	Unit     string // Consul's
@@ -27,19 +30,22 @@ func shutdown(f *Facts) []Finding {
 		return nil
 	}
 	const cost = "a reboot without a drain takes this host's addresses down for seconds, and for longer on Consul's leader"
-	switch earlier, _, loaded := strings.Cut(s.ExecStop, stopArguments); {
+	line := "ExecStop=-+" + s.Program + stopArguments
+	head, _, loaded := strings.Cut(s.ExecStop, stopArguments)
+	switch programs := stopProgram.FindAllStringSubmatch(head, -1); { // the last is this program
 	case !loaded:
 		// The fix writes the drop-in, because a host that got only the binary has none to copy.
 		dir := "/etc/systemd/system/" + s.Unit + ".d"
 		return []Finding{{
 			Status: Warning, Found: s.Unit + " has not loaded the drop-in that stops an agent under Nomad before Consul", Cost: cost,
-			Fix: shell("mkdir", "-p", dir) + " && " + shell("printf", `%s\n`, "[Service]", "ExecStop=-+"+s.Program+stopArguments) +
+			Fix: shell("mkdir", "-p", dir) + " && " + shell("printf", `%s\n`, "[Service]", line) +
 				" >" + shell(dir+"/consul-vip.conf") + " && systemctl daemon-reload",
 		}}
-	case strings.Contains(earlier, "consul leave"):
+	case len(programs) > 1:
+		// Any earlier command may end Consul, as consul leave and docker stop do. The unit may need it, so it stays.
 		return []Finding{{
-			Status: Warning, Found: s.Unit + " runs consul leave before it stops the agent", Cost: cost,
-			Fix: "remove that ExecStop from the unit, and run systemctl daemon-reload",
+			Status: Warning, Found: s.Unit + " runs " + programs[0][1] + " before it stops the agent, which may end Consul first", Cost: cost,
+			Fix: "run " + shell("systemctl", "edit", "--full", s.Unit) + ", and add this line to [Service], above any ExecStop: " + line,
 		}}
 	}
 	return ok("%s stops the agent first when this host shuts down", s.Unit)

@@ -12,6 +12,7 @@ func TestShutdown(t *testing.T) {
 	const (
 		stop  = "ExecStop={ path=/usr/bin/consul-vip ; argv[]=/usr/bin/consul-vip stop -if-shutting-down ; ignore_errors=yes }\n"
 		leave = "ExecStop={ path=/usr/bin/consul ; argv[]=/usr/bin/consul leave ; ignore_errors=no }\n"
+		other = "ExecStop={ path=/usr/bin/docker ; argv[]=/usr/bin/docker stop consul ; ignore_errors=no }\n"
 	)
 	shipped, err := os.ReadFile("../../../examples/consul-shutdown.conf")
 	require.NoError(t, err)
@@ -22,8 +23,11 @@ func TestShutdown(t *testing.T) {
 		"loaded":       {runs("consul.service", stop), OK, ""},
 		"not loaded":   {runs("consul.service", ""), Warning, "'ExecStop=" + assignments(string(shipped))["ExecStop"] + "'"},
 		"another name": {runs("consul-server.service", leave), Warning, " >/etc/systemd/system/consul-server.service.d/consul-vip.conf "},
-		"leaves first": {runs("consul.service", leave+stop), Warning, "runs consul leave"},
+		"leaves first": {runs("consul.service", leave+stop), Warning, "runs /usr/bin/consul before"},
 		"leaves last":  {runs("consul.service", stop+leave), OK, ""},
+		"Docker first": {runs("consul.service", other+leave+stop), Warning, "runs /usr/bin/docker before"},
+		"its fix":      {runs("consul.service", other+stop), Warning, ": ExecStop=" + assignments(string(shipped))["ExecStop"] + "\n"},
+		"fixed":        {runs("consul.service", stop+other+stop), OK, ""},
 	})
 	assert.Empty(t, shutdown(healthy()), "without Nomad or systemd")
 }
