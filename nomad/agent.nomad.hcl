@@ -48,6 +48,9 @@ job "consul-vip" {
         args    = ["agent", "-config=${NOMAD_TASK_DIR}/consul-vip.hcl", "-config=${NOMAD_TASK_DIR}/1-minimal.hcl"]
       }
 
+      # The version that printed this job. Nomad does not notice a new binary, but replaces the task when this line changes.
+      meta { consul_vip_version = "VERSION" }
+
       # The agent asks Nomad why it is stopped, and leaves its addresses bound if another task follows.
       # With Nomad's ACLs, the task's identity needs a policy with read-job.
       # If keepalived or another program still has the addresses on this client, the agent waits.

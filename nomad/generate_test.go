@@ -37,7 +37,8 @@ func TestGenerated(t *testing.T) {
 	} {
 		requireFile(t, o.path, o.generate(t))
 	}
-	plain, _, err := job.Render(job.Options{Binary: "consul-vip", MaxParallel: 1}, nil, "../examples/minimal.hcl")
+	// With a placeholder, a release does not change the file.
+	plain, _, err := job.Render(job.Options{Binary: "consul-vip", Version: "VERSION", MaxParallel: 1}, nil, "../examples/minimal.hcl")
 	require.NoError(t, err)
 	requireFile(t, plainJob, plain)
 }

@@ -27,15 +27,17 @@ func (c *jobCommand) Help() string {
   agent with them on every client. After a mistake it prints no job. The file -
   is standard input.
 
-    consul-vip job vip.hcl | nomad job run -
+    consul-vip job -nomad-version="$(nomad version)" vip.hcl | nomad job run -
 
   Without a file or -vip it reads /etc/consul-vip. It contacts nothing, and ignores
   your own environment: env() and the CONSUL_VIP_... settings come from -env. For a
   change that has no option, save the job and edit it. See docs/guides/nomad.md.
 
   The job carries the text of each file byte for byte, in UTF-8 if the file was
-  UTF-16. The same files and options give the same job, so a second run changes
-  nothing.
+  UTF-16. The same version, files and options give the same job, so a second run
+  changes nothing. Without -image, the job names the version that printed it. To
+  upgrade or go back, print the job with the other binary, install that binary on
+  all clients, and run the job. See docs/guides/upgrade.md.
 
     - To read a variable that only a client has, give it a default, as in
       env("NOMAD_DC", "dc1"). job checks the default. NOMAD_ALLOC_DIR,
@@ -54,7 +56,7 @@ type jobOptions struct {
 }
 
 func (*jobCommand) flags(out io.Writer) (*flag.FlagSet, *jobOptions) {
-	fs, o := flagSet("job", out), &jobOptions{Options: job.Options{Env: map[string]string{}}}
+	fs, o := flagSet("job", out), &jobOptions{Options: job.Options{Version: buildVersion(), Env: map[string]string{}}}
 	fs.Var(&o.files, "config", "a `file` or directory, as for the agent; the same as an argument")
 	fs.Func("vip", "an `address` with the default settings, instead of a file; may be repeated", o.addVIP)
 	fs.StringVar(&o.Binary, "binary", "consul-vip", "the program's `path` on the clients, or its name in Nomad's PATH")

@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -42,6 +43,7 @@ func TestJob(t *testing.T) {
 		{one, `-binary=/a"b`, exitOK, `command = "/a\"b"`},
 		{one, "-cpu=2000", exitOK, "cpu    = 2000\n"},
 		{commandCheck, "", exitOK, `-cpu: Warning: Not set. With the default of 100 MHz, the command of check "web"`},
+		{commandCheck, "", exitOK, "such as -cpu=500,"},
 		{one + `check "web" { tcp = "127.0.0.1:80" }`, "", exitOK, "vip.hcl:2:7: Warning: Unused check"},
 		{one, "-memory=64", exitOK, "memory = 64\n"},
 		{one, "-max-parallel=3", exitOK, "max_parallel      = 3\n"},
@@ -147,5 +149,15 @@ func TestThePlainJobIsWhatJobPrints(t *testing.T) {
 	require.NoError(t, err)
 	var stdout, stderr strings.Builder
 	require.Equal(t, exitOK, run([]string{"job", "../../examples/minimal.hcl"}, &stdout, &stderr))
-	assert.Equal(t, string(shipped), stdout.String())
+	assert.Equal(t, strings.Replace(string(shipped), `"VERSION"`, strconv.Quote(buildVersion()), 1), stdout.String())
+}
+
+// Nomad replaces the tasks only if the job differs. With Docker, the image's name sees to that.
+func TestJobCarriesTheVersionWithoutAnImage(t *testing.T) {
+	for flag, carries := range map[string]bool{"-binary=consul-vip": true, "-image=vip:1": false} {
+		var stdout, stderr strings.Builder
+		require.Equal(t, exitOK, run([]string{"job", "-vip=10.77.0.1", flag}, &stdout, &stderr))
+		_, task, _ := strings.Cut(stdout.String(), `task "consul-vip"`)
+		assert.Equal(t, carries, strings.Contains(task, "meta { consul_vip_version = "+strconv.Quote(buildVersion())+" }"), flag)
+	}
 }

@@ -14,6 +14,7 @@ import (
 type Options struct {
 	Binary      string
 	Image       string            // if set, the job uses Docker and ignores Binary
+	Version     string            // of the program that prints the job
 	Env         map[string]string // the agent's environment
 	CPU         int               // in MHz; 0 selects the default
 	Memory      int               // in MB; 0 selects the default

@@ -146,6 +146,6 @@ func (r *review) checkCPU(cfg *config.Config) {
 	checks := cfg.Required()
 	if at := slices.IndexFunc(checks, func(c config.Check) bool { return c.Command != nil }); at >= 0 && r.CPU == 0 {
 		r.warn("-cpu", "Not set", fmt.Sprintf("With the default of %d MHz, the command of check %q can time out on a busy client, "+
-			"which moves the address. Reserve more, such as -cpu=2000, or use an http or tcp check.", defaultCPU, checks[at].Name))
+			"which moves the address. Reserve more, such as -cpu=500, or use an http or tcp check.", defaultCPU, checks[at].Name))
 	}
 }
