@@ -43,9 +43,9 @@ func (c *agentCommand) Help() string {
   CONSUL_VIP_VIP_PRIORITY and others. If CONSUL_VIP_VIPS lists addresses, or
   CONSUL_VIP_POOL ranges that services may ask for, the agent needs no file.
 
-  SIGHUP reloads the configuration and applies the changes. SIGUSR1 raises the
-  priority of every address on this node by one step, SIGUSR2 lowers it by one
-  step, until the agent stops.
+  SIGHUP reloads the configuration and applies the changes. SIGUSR1 subtracts 1
+  from the priority of every address on this node, and SIGUSR2 adds 1, until the
+  agent stops. The node with the lower number is preferred.
 
   With RESTART_KILL_SIGNAL=SIGINT in the environment, SIGINT announces a restart:
   the agent exits with 0, and leaves its addresses bound for the next process.
