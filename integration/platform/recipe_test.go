@@ -33,7 +33,7 @@ type recipe struct {
 func newRecipe(t *testing.T, name string, c lab.ClusterConfig) *recipe {
 	t.Helper()
 	page := openPage(t, name)
-	settings := page.file("/etc/consul.d/consul-vip.hcl")
+	settings := page.file("/etc/consul.d/vip-bind.hcl")
 	c.Token = scene.ManagementToken
 	c.Settings = func(h *lab.Host) string { return withOwnAddress(settings, h) }
 	return bootRecipe(t, page, c)
