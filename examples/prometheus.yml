@@ -2,6 +2,9 @@
 # http block has an address that other hosts can reach, such as ":9555", registers it there
 # with the tag "metrics".
 #
+# Debian's Prometheus lacks Consul discovery, and refuses this file. Give it the targets of
+# docs/guides/monitoring.md#fixed-targets instead.
+#
 # Put alerts.yml beside this file. grafana.json is a dashboard for these metrics.
 
 global:
