@@ -21,17 +21,29 @@ type Result struct {
 	Stdout, Stderr string
 }
 
+// crashed reports whether a signal or Go's runtime has ended the command.
+func (r Result) crashed() bool {
+	return r.Code < 0 || r.Code == 2 && strings.Contains(r.Stderr, "\ngoroutine ")
+}
+
+// blamesConsul reports whether the command has failed because Consul is down or has no leader.
+func (r Result) blamesConsul() bool {
+	return r.Code == 1 && strings.Contains(r.Stderr, "consul-vip: Consul does not answer")
+}
+
 func (cli CLI) command(args []string) lab.Command {
 	return lab.Command{Args: slices.Concat([]string{cli.s.ConsulVIP}, args, []string{"-prefix=" + cli.s.Name})}
 }
 
-// Run runs a command of consul-vip about the scene on a host.
+// Run runs a command of consul-vip about the scene on a host. A crash ends the test, so no wait for a condition can hide it.
 func (cli CLI) Run(h *lab.Host, args ...string) Result {
 	cli.s.T.Helper()
 	out, err := h.Run(cli.s.T.Context(), cli.command(args))
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
-		return Result{exit.ExitCode(), string(out), err.Error()}
+		r := Result{exit.ExitCode(), string(out), err.Error()}
+		cli.s.False(r.crashed(), r.Stderr)
+		return r
 	}
 	cli.s.NoError(err)
 	return Result{Stdout: string(out)}
@@ -64,19 +76,27 @@ func (r Row) Text(field string) string {
 	return text
 }
 
-// Status returns the row that "consul-vip status" prints for the address.
-func (cli CLI) Status(h *lab.Host) (r Row) {
+// Status returns the row that "consul-vip status" prints for the address. It repeats the command only while Consul does not answer.
+func (cli CLI) Status(h *lab.Host) Row {
 	cli.s.T.Helper()
-	cli.s.Retry("status on "+h.Name, func() (err error) {
-		r, err = cli.StatusRow(h)
-		return err
-	})
+	var got Result
+	cli.s.Await(Expect("Consul to answer status on "+h.Name, func() error {
+		got = cli.Run(h, "status", "-json")
+		if got.blamesConsul() {
+			return errors.New(got.Stderr)
+		}
+		return nil
+	}))
+	r, err := cli.rowIn(got)
+	cli.s.NoError(err, "status on %s", h.Name)
 	return r
 }
 
 // StatusRow is Status without repetition, for conditions.
-func (cli CLI) StatusRow(h *lab.Host) (Row, error) {
-	got := cli.Run(h, "status", "-json") // exits with 1 if an address has no owner
+func (cli CLI) StatusRow(h *lab.Host) (Row, error) { return cli.rowIn(cli.Run(h, "status", "-json")) }
+
+// rowIn finds the address in the output of status. It ignores the exit code, which is 1 if an address has no owner.
+func (cli CLI) rowIn(got Result) (Row, error) {
 	var rows []Row
 	if err := json.Unmarshal([]byte(got.Stdout), &rows); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, got.Stderr)
