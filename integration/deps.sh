@@ -22,6 +22,11 @@ need() {
 	"$@" >/dev/null 2>&1 || missing="$missing $package"
 }
 
+# static PROGRAM: succeeds if PROGRAM is in PATH, and needs no shared library.
+static() {
+	path=$(command -v "$1") && ! ldd "$path"
+}
+
 PATH=$PATH:${SBIN-/usr/sbin:/sbin}
 need iproute2 command -v ip  # the hosts are made with it
 need nftables command -v nft # a host is disconnected with its firewall
@@ -70,7 +75,7 @@ bench)
 	;;
 kernels)
 	need qemu-system-x86 command -v qemu-system-x86_64 # it runs the kernels of Debian releases
-	need busybox-static command -v busybox             # their only program
+	need busybox-static static busybox                 # their only program, and they have no C library
 	need kmod command -v depmod                        # finds out which modules need others
 	need xz-utils command -v unxz                      # newer modules are compressed
 	;;

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -70,5 +71,21 @@ func TestScriptsSayWhatAMachineLacks(t *testing.T) {
 		said, err := tt.has.run(t, tt.script, "core")
 		assert.Equal(t, tt.says == "", err == nil, "%s: %v", name, err)
 		assert.Regexp(t, tt.says, said, name)
+	}
+}
+
+// Debian has two packages with the program busybox. The emulated machines of "make kernels" can start only the static one.
+func TestKernelsNeedAStaticBusybox(t *testing.T) {
+	const static, dynamic = "echo not a dynamic executable; exit 1", "echo libc.so.6"
+	for name, tt := range map[string]struct {
+		has     programs
+		missing bool
+	}{
+		"static":  {programs{"busybox": "", "ldd": static}, false},
+		"dynamic": {programs{"busybox": "", "ldd": dynamic}, true},
+		"absent":  {programs{"ldd": static}, true},
+	} {
+		said, _ := tt.has.run(t, "deps.sh", "kernels") // the machine lacks other packages too
+		assert.Equal(t, tt.missing, strings.Contains(said, "busybox-static"), "%s: %s", name, said)
 	}
 }
