@@ -14,14 +14,10 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - name: lint
-            make: lint fuzzable site
-          - name: unit tests
-            make: unit RACE=1
-          - name: simulation
-            make: simulation check-costs simulate-briefly simulate-racing
-          - name: lab
-            make: integration
+          - name: gate
+            make: ci
+          - name: rest
+            make: test-rest
           - name: kernels
             make: kernels
     runs-on: ubuntu-24.04
@@ -36,13 +32,12 @@ jobs:
           fetch-depth: 0 # a test builds the version before
       - run: git config --global --add safe.directory "$PWD"
       # Consul, Prometheus and the earlier releases take minutes to build. make kernels keeps its kernels there.
-      - if: matrix.name == 'lab' || matrix.name == 'kernels'
-        uses: actions/cache@v6
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/consul-vip
           key: programs-${{ matrix.name }}-${{ hashFiles('integration/lab/provision.go', 'integration/tools/*/go.mod', 'integration/tools/*/go.sum', 'internal/testkit/releases/list') }}
       # It fetches Nomad and Traefik. CI is set, so a test that lacks them fails.
-      - if: matrix.name == 'lab'
+      - if: matrix.name != 'kernels'
         uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -60,7 +60,7 @@ type sample struct {
 // startPrometheus starts one on a host. It differs from the shipped one only in its intervals.
 func startPrometheus(s *scene.Scene, h *lab.Host) *prometheus {
 	s.T.Helper()
-	bin, err := lab.Prometheus.Find()
+	bin, err := lab.Prometheus.Provide(s.T.Context(), os.Stderr) // here, because the build takes minutes and no other test needs it
 	s.NoError(err)
 	var file string
 	for _, name := range []string{"alerts.yml", "prometheus.yml"} {

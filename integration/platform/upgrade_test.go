@@ -23,7 +23,7 @@ var upgradeConfigs = map[string]scene.Config{
 	"0.1.0": {Consul: `  check_ttl = "10s"`, VIP: `preempt_delay = "20s"`}, // 0.2.0 refused both lines
 }
 
-// TestRollingUpgrade replaces a release by the new version, one host after the other, and then
+// TestRollingUpgrade replaces the last release by the new version, one host after the other, and then
 // goes back. Every stop of an owner is a handover, with the other version too. The pins, the
 // drain and the records of the release stay in effect.
 func TestRollingUpgrade(t *testing.T) {
@@ -33,7 +33,17 @@ func TestRollingUpgrade(t *testing.T) {
 		scene.Tries(t, func(t *testing.T) { rollingUpgrade(t, abs, scene.Config{}) })
 		return
 	}
-	for _, r := range releases.All() {
+	upgradeFrom(t, releases.Last())
+}
+
+// TestRollingUpgradeFromOlderReleases does the same with each other release.
+func TestRollingUpgradeFromOlderReleases(t *testing.T) {
+	all := releases.All()
+	upgradeFrom(t, all[:len(all)-1]...)
+}
+
+func upgradeFrom(t *testing.T, from ...releases.Release) {
+	for _, r := range from {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			old := scene.ReleasedBinary(t, r.Commit)

@@ -48,7 +48,7 @@ func skipAll(m *testing.M, reason error) (code int) {
 func run(m *testing.M, closers []func() error) (code int, err error) {
 	others := []lab.Program{lab.Nomad}
 	if os.Getenv(needs.CoreEnv) == "" {
-		others = append(others, lab.Traefik, lab.Prometheus)
+		others = append(others, lab.Traefik)
 	}
 	programs, err = lab.Prepare(context.Background(), lab.Binary(), os.Stderr, others...)
 	if err != nil {

@@ -72,14 +72,23 @@ func (s *suite) lab(ctx context.Context) {
 		_ = labs.Wait() // the report has the failures
 	})
 	if s.tools {
-		packages := s.list("go list", bin.goIn(ctx, "", "list", "-e", "./..."))
-		packages = slices.DeleteFunc(packages, func(p string) bool { return !needsLab(p) || slices.Contains(s.areas, path.Base(p)) })
-		s.test("tests of the lab's tools", bin.goIn(ctx, "", append([]string{"test", "-json", "-count=1", "-vet=off", "-p", "1"}, packages...)...))
+		s.testTools(ctx, bin)
 	}
 	running.Wait()
 	for _, t := range last {
 		s.test(t.name, bin.run(ctx, batch{t}))
 	}
+}
+
+// testTools tests the packages below integration that are no areas. The gate skips those of their tests that need a lab.
+func (s *suite) testTools(ctx context.Context, bin binaries) {
+	args := []string{"test", "-json", "-count=1", "-vet=off", "-p", "1"}
+	if s.scope == gate {
+		args = append(args, "-exec", "env INTEGRATION=")
+	}
+	packages := s.list("go list", bin.goIn(ctx, "", "list", "-e", "./..."))
+	packages = slices.DeleteFunc(packages, func(p string) bool { return !needsLab(p) || slices.Contains(s.areas, path.Base(p)) })
+	s.test("tests of the lab's tools", bin.goIn(ctx, "", append(args, packages...)...))
 }
 
 // binaries is the absolute path of the directory with consul-vip and the compiled tests.

@@ -23,7 +23,7 @@ const mostLabs = 5
 func main() {
 	s := suite{scope: all, report: newReport(os.Stdout)}
 	flag.IntVar(&s.labs, "labs", min(runtime.NumCPU()+1, mostLabs), "`number` of processes that run tests in labs side by side")
-	flag.Func("scope", "which tests run: core, rest, versions or all (default)", s.scope.set)
+	flag.Func("scope", "which tests run: core, gate, rest, versions or all (default)", s.scope.set)
 	flag.BoolVar(&s.race, "race", false, "run the unit tests with the race detector")
 	first := flag.String("first", "", "`targets` of make that provide what the tests need")
 	beside := flag.String("beside", "", "`targets` of make that run in the processor time which the tests leave")
@@ -57,7 +57,7 @@ func main() {
 		code = lab.ExitFailed
 	}
 	if s.scope == core {
-		fmt.Println("make test-rest runs the other tests, and make test-all runs all of them.")
+		fmt.Println("make ci runs what must pass before a merge, and make test-all runs all tests.")
 	}
 	os.Exit(code)
 }

@@ -6,12 +6,13 @@ import (
 	"strings"
 )
 
-// A scope is a share of the tests. Each test is either in the core or in the rest.
+// A scope is a share of the tests. Each test is in the core, in the gate or in the rest.
 type scope string
 
 const (
 	core scope = "core" // what "make test" runs: it needs only Consul and Nomad
-	rest scope = "rest"
+	gate scope = "gate" // what "make ci" runs after the core: all other tests that need no lab, and a few that do
+	rest scope = "rest" // the other tests in the lab
 	all  scope = "all"
 
 	// versions is what "make test-versions" runs in the lab. It needs no more than the core, and allows no skip.
@@ -21,21 +22,25 @@ const (
 // set takes the value of a flag.
 func (s *scope) set(name string) error {
 	*s = scope(name)
-	if *s != core && *s != rest && *s != all && *s != versions {
-		return fmt.Errorf("must be %s, %s, %s or %s", core, rest, all, versions)
+	if !slices.Contains([]scope{core, gate, rest, all, versions}, *s) {
+		return fmt.Errorf("must be %s, %s, %s, %s or %s", core, gate, rest, all, versions)
 	}
 	return nil
 }
 
-// has reports whether a test runs in this scope.
-func (s scope) has(inCore bool) bool { return s == all || inCore == (s == core) }
-
 // hasLabTest reports whether a test of the lab runs in this scope.
 func (s scope) hasLabTest(name string) bool {
-	if s == versions {
+	switch {
+	case s == all:
+		return true
+	case s == versions:
 		return slices.Contains(versionTests, name)
+	case slices.Contains(coreLabTests, name):
+		return s == core
+	case slices.Contains(gateLabTests, name):
+		return s == gate
 	}
-	return s.has(slices.Contains(coreLabTests, name))
+	return s == rest
 }
 
 // small reports whether the tests must do with Consul, Nomad and the packages of "make test".
@@ -45,6 +50,22 @@ func (s scope) small() bool { return s == core || s == versions }
 var coreLabTests = []string{
 	"TestStop", "TestCrash", "TestHostDeath", "TestLockLost", "TestForeignClaim", "TestIPv6Only", "TestConsulLock",
 	"TestOwnerSurvivesShortOutage", "TestOwnerExpiresInOutage", "TestQuickStart",
+	"TestNomadRestartsAnAgentThatExits", "TestVisitorFollowsTheService", "TestReload",
+}
+
+// gateLabTests are the other tests of the lab that must pass before each merge.
+var gateLabTests = []string{
+	// What users meet every week.
+	"TestIngressTutorial", "TestShutdownWithoutDrain", "TestRestartMovesNothing", "TestNomadUpdates", "TestRollingUpgrade",
+	"TestConformity", "TestAccess",
+	"TestServiceDies", "TestFlappingTakesNoAddressDown", "TestConsulAgentOfAService", "TestHooks", "TestReloadOfChecksAndHooks", "TestPool",
+	"TestReloadRefused", "TestDrain", "TestMove", "TestDoctor", "TestHistory", "TestImportedInstance", "TestSecondOwnerIsReported",
+	"TestConsulRestart", "TestAgentRestart", "TestKeepThroughOutage", "TestFailoverOfTheLeader", "TestFailoverDuringAnOutage",
+	"TestWaitBesideKeepalived", "TestGroupMovesAsOne", "TestCarrierLost", "TestPreempt",
+
+	// Each of these has found a fault of the program.
+	"TestResetOfAllClients", "TestLockFiltered", "TestPausedWithoutLeader", "TestConsulSlow", "TestNoDescriptorsLeft",
+	"TestLogNotWritten", "TestLittleMemory", "TestNewNodeID",
 }
 
 // longScripts are the tests of the simulation that need a processor for 2 s or more. They are not in the core, whose
@@ -97,7 +118,7 @@ func (s scope) scripts() string {
 	switch s {
 	case core:
 		return "-skip=" + long
-	case rest:
+	case gate:
 		return "-run=" + long
 	}
 	return "-run=."
@@ -140,7 +161,7 @@ func (s scope) unitRuns(packages []string) []unitRun {
 	switch s {
 	case core:
 		return []unitRun{{plain, true}, {alone, false}, {append(mixed, "-skip="+toolTests), true}}
-	case rest:
+	case gate:
 		return []unitRun{{append(mixed, "-run="+toolTests), true}, {shipped, false}}
 	}
 	return []unitRun{{append(plain, mixed...), true}, {append(alone, shipped...), false}}

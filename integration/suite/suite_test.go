@@ -117,26 +117,31 @@ func TestFindTests(t *testing.T) {
 		{"outage", "TestAgentRestart", false}, // only its subtests are parallel
 	})
 	require.NotContains(t, batch(tests).names(), "TestMain")
-	require.Subset(t, batch(tests).names(), slices.Concat(coreLabTests, versionTests, solitary), "a test was renamed")
+	require.Subset(t, batch(tests).names(), slices.Concat(coreLabTests, gateLabTests, versionTests, solitary), "a test was renamed")
 }
 
-func TestCoreAndRestShareTheTests(t *testing.T) {
+func TestCoreAndGateShareTheUnitTests(t *testing.T) {
 	lease, config, cli, examples := module+"lease", module+"config", module+"internal/cli", module+"examples"
 	packages := []string{lease, config, cli, examples, simulation, module + "integration/outage"}
 	require.Equal(t, []unitRun{{[]string{lease}, true}, {[]string{config}, false}, {[]string{cli, "-skip=" + toolTests}, true}}, core.unitRuns(packages))
-	require.Equal(t, []unitRun{{[]string{cli, "-run=" + toolTests}, true}, {[]string{examples}, false}}, rest.unitRuns(packages))
+	require.Equal(t, []unitRun{{[]string{cli, "-run=" + toolTests}, true}, {[]string{examples}, false}}, gate.unitRuns(packages))
 	require.Equal(t, []unitRun{{[]string{lease, cli}, true}, {[]string{config, examples}, false}}, all.unitRuns(packages))
-	for _, inCore := range []bool{true, false} {
-		require.Equal(t, []bool{inCore, !inCore, true}, []bool{core.has(inCore), rest.has(inCore), all.has(inCore)})
+}
+
+func TestEachLabTestIsInOneScope(t *testing.T) {
+	for name, in := range map[string]scope{"TestStop": core, "TestIngressTutorial": gate, "TestThousandsOfAddresses": rest} {
+		for _, s := range []scope{core, gate, rest, all} {
+			require.Equal(t, s == in || s == all, s.hasLabTest(name), "%s in %s", name, s)
+		}
 	}
 }
 
-func TestCoreAndRestShareTheScripts(t *testing.T) {
+func TestCoreAndGateShareTheScripts(t *testing.T) {
 	scripts, err := findTests("..", []string{"simulation"})
 	require.NoError(t, err)
 	require.Subset(t, batch(scripts).names(), longScripts, "a test was renamed")
 	skipped := strings.TrimPrefix(core.scripts(), "-skip=")
-	require.Equal(t, "-run="+skipped, rest.scripts())
+	require.Equal(t, "-run="+skipped, gate.scripts())
 	require.Regexp(t, skipped, "TestCappedCrash")
 	require.NotRegexp(t, skipped, "TestPowerCutServesNothing")
 }
