@@ -67,6 +67,12 @@ func withPlace(diag *hcl.Diagnostic, name, here string) string {
 	switch {
 	case name == "address" && here == "vip":
 		return problem + ` Write the address before the brace: vip "10.77.0.100" {}`
+	case here == "check" && slices.Contains([]string{"type", "protocol", "port", "path", "args"}, name): // as in Nomad's checks
+		return problem + ` One key says what to check, such as:
+
+http = "http://127.0.0.1:PORT/PATH"
+tcp = "127.0.0.1:PORT"
+command = ["PROGRAM", "ARGUMENT"]`
 	case (here == "" || here == "group") && (name == "vips" || name == "address" || name == "addresses"):
 		return fmt.Sprintf(`%s It belongs %s. For each floating address, write a block: vip "10.77.0.100" {}`, problem, home)
 	case slices.Contains(v.blocks[here], name) && asKey != "":

@@ -72,3 +72,14 @@ func TestHintsProposeNothingHarmful(t *testing.T) {
 		assert.Equal(t, meant, strings.Trim(proposed, `"?`), src)
 	}
 }
+
+func TestNomadsCheckGetsOurForm(t *testing.T) {
+	for _, src := range []string{
+		inCheck(`type = "http"`), inCheck(`port = "ping"`), inCheck(`path = "/ping"`), inCheck(`protocol = "https"`),
+		inCheck(`args = ["-q"]`), `{"check": {"web": {"type": "http"}}}`,
+	} {
+		text := errorText(t, src)
+		assert.Contains(t, text, `http = "http://127.0.0.1:PORT/PATH"`)
+		assert.NotContains(t, text, "Did you mean")
+	}
+}

@@ -18,8 +18,12 @@ var (
 	shellVariable = regexp.MustCompile(`^\$[A-Za-z_]\w*$|\B\$[A-Z][A-Z\d_]+\b|\$\{[A-Za-z_][\w.-]*\}`)
 	// shellSyntax matches an argument that is an operator, a redirection, a variable or a substitution.
 	shellSyntax = regexp.MustCompile(`^(?:\|\|?|&&?|;|<|[12&]?>>?(?:&\d| ?/\S+)?|\$[A-Za-z_]\w*|\$\{\w+\}|\$\(.+\))$`)
-	// readsSyntax matches the programs that start a shell, or have their own use for such arguments.
-	readsSyntax = regexp.MustCompile(`^(?:(?:a|ba|da|fi|k|s|z)?sh|su|runuser|[gm]?awk|expr|find)$`)
+	// readsSyntax matches the programs that have their own use for such arguments.
+	readsSyntax = regexp.MustCompile(`^(?:[gm]?awk|expr|find)$`)
+	// startsShell matches the programs that give the command line after a commandOption to a shell.
+	startsShell   = regexp.MustCompile(`^(?:(?:a|ba|da|fi|k|z)?sh|su|runuser|flock)$`)
+	commandOption = regexp.MustCompile(`^-[a-z]*c[a-z]*$|^--command`)
+	hookVariable  = regexp.MustCompile(`\$\{?CONSUL_VIP_HOOK_`)
 )
 
 // literalStatus warns of a value of expect that is searched for in the body, but looks like a status.
@@ -40,15 +44,30 @@ func (c *checker) literalVariable(a *hcl.Attribute, text string) {
 // command checks the command of a check or hook, and warns of the first argument that needs a shell.
 func (c *checker) command(a *hcl.Attribute) []string {
 	args := value(c, a, nil, command)
-	for i, arg := range args {
-		if readsSyntax.MatchString(path.Base(arg)) {
-			break
-		}
-		if shellSyntax.MatchString(arg) {
-			c.warn("Shell syntax in command", a.Expr.Range(), fmt.Sprintf("The command runs without a shell, so element %d of the list is "+
-				`plain text. To use operators such as | or variables such as $NAME, write ["sh", "-c", "..."].`, i+1))
-			break
-		}
+	if element := literalSyntax(args); element > 0 {
+		c.warn("Shell syntax in command", a.Expr.Range(), fmt.Sprintf("No shell reads element %d of the list, so it is "+
+			`plain text. To use operators such as | or variables such as $NAME, write ["sh", "-c", "..."].`, element))
 	}
 	return args
+}
+
+// literalSyntax returns the first element of a command that needs a shell and gets none, counted from 1, or 0. A shell
+// replaces variables in the command line after its -c, but not in the arguments of a script.
+func literalSyntax(args []string) int {
+	var reads, shell, commandLine bool
+	for i, arg := range args {
+		switch {
+		case commandLine:
+			commandLine = strings.HasPrefix(arg, "-") // more options may come first
+		case shell && commandOption.MatchString(arg):
+			commandLine = true
+		case hookVariable.MatchString(arg), !reads && shellSyntax.MatchString(arg):
+			return i + 1
+		case path.Base(arg) == "ssh": // the other host's shell reads all the rest
+			return 0
+		}
+		shell = shell || startsShell.MatchString(path.Base(arg))
+		reads = reads || shell || readsSyntax.MatchString(path.Base(arg))
+	}
+	return 0
 }

@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -108,5 +109,35 @@ func TestValuesThatAreTakenLiterally(t *testing.T) {
 			}
 			require.Equal(t, want, got, keys)
 		}
+	}
+}
+
+func TestHookVariableInAnArgument(t *testing.T) {
+	for command, element := range map[string]string{
+		`"logger", "acquired $VAR"`:                        "element 2 ",
+		`"curl", "-d", "ip=$${VAR}", "http://a/"`:          "element 3 ",
+		`"psql", "-c", "select '$VAR'"`:                    "element 3 ",
+		`"sh", "/notify.sh", "got $VAR"`:                   "element 3 ",
+		`"sh", "-c", "logger \"$1\"", "sh", "$VAR"`:        "element 5 ",
+		`"find", "/run/a", "-name", "$VAR.pid", "-delete"`: "element 4 ",
+
+		`"sh", "-c", "logger acquired $VAR"`:                           "",
+		`"timeout", "1", "/bin/bash", "-o", "pipefail", "-ec", "$VAR"`: "",
+		`"bash", "-c", "--", "logger $VAR"`:                            "",
+		`"su", "db", "--command=promote $VAR"`:                         "",
+		`"flock", "/run/a", "-c", "logger $VAR"`:                       "",
+		`"ssh", "router", "route", "add $VAR"`:                         "",
+		`"logger", "it costs $5 at $SHOP"`:                             "",
+	} {
+		command = strings.ReplaceAll(command, "VAR", "CONSUL_VIP_HOOK_ADDRESS")
+		cfg, err := config.Parse("test.hcl", []byte(atTop("hook \"a\" {\non = [\"acquired\"]\ncommand = ["+command+"]\n}")))
+		require.NoError(t, err)
+		if element == "" {
+			require.Empty(t, cfg.Warnings, command)
+			continue
+		}
+		require.Len(t, cfg.Warnings, 1, command)
+		require.Equal(t, "Shell syntax in command", cfg.Warnings[0].Summary)
+		require.Contains(t, cfg.Warnings[0].Detail, element, command)
 	}
 }
