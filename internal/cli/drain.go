@@ -40,7 +40,7 @@ func (c *drainCommand) Help() string {
 
     - a list or a pattern, such as h1,h2; run the command once for each node
     - a name that differs from a living member's only by case or a domain
-    - Nomad's ID of a node, short or long, that names no node in Consul
+    - an IP address, or Nomad's ID of a node, that names no node in Consul
     - no -node, if the Consul agent is on another host that has no member
 
   It needs write access to that key, and read access to the other keys and,
@@ -85,16 +85,16 @@ func refuseMistake(ctx context.Context, o *operator.Operator, node string) error
 	}
 	_, member := keys.Members[node]
 	_, former := keys.Former[node]
-	if member || former || keys.Filtered {
+	if member || former {
 		return nil
 	}
 	members := cmp.Or(printable.List(slices.Sorted(maps.Keys(keys.Members)), printable.Few), "none")
-	if address, remote := o.RemoteAgent(); remote {
+	if address, remote := o.RemoteAgent(); remote && !keys.Filtered {
 		return refuse("the Consul agent at %s is on another host, %s, which has no member. Give -node one of the members: %s.", address, node, members)
 	}
 	isID, err := o.IsNodeID(ctx, node)
 	if isID {
-		return refuse("%s looks like Nomad's ID of a node, and names no node in Consul. Give -node one of the members: %s.", node, members)
+		return refuse("%s looks like an IP address or Nomad's ID of a node, and names no node in Consul. Give -node one of the members: %s.", node, members)
 	}
 	return err
 }

@@ -30,10 +30,13 @@ func TestDrainRefusesALookalike(t *testing.T) {
 		"-node=f7476465":            "one of the members: 10.0.0.5, h3, lb2.ams.example.com.",
 		"-node=f7476465 -force":     writes,
 		"-node=f7476465-4d6e-c0de-26d0-e383c49be941": "Nomad's ID",
-		"-node=h3":       writes,
-		"-node=h4":       writes,
-		"-node=H6":       writes,
-		"-node=10.0.0.6": writes,
+		"-node=h3":              writes,
+		"-node=h4":              writes,
+		"-node=H6":              writes,
+		"-node=10.0.0.5":        writes,
+		"-node=10.0.0.6":        "10.0.0.6 looks like an IP address",
+		"-node=fd77::6":         "nothing is drained",
+		"-node=10.0.0.6 -force": writes,
 	} {
 		var stdout, stderr bytes.Buffer
 		code := run(append([]string{"drain", "-prefix=web", "-http-addr=" + s.URL}, strings.Fields(args)...), &stdout, &stderr)

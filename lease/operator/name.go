@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,9 +74,9 @@ func DidYouMean(name string, nodes []string) string {
 // nodeID matches the ID of a node as Nomad prints it: a UUID, or its first eight digits.
 var nodeID = regexp.MustCompile(`^[[:xdigit:]]{8}((-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12})?$`)
 
-// IsNodeID reports whether a name looks like the ID of a node, and Consul shows no node of that name.
+// IsNodeID reports whether a name looks like the ID or the IP address of a node, and Consul shows no node of that name.
 func (o *Operator) IsNodeID(ctx context.Context, name string) (bool, error) {
-	if !nodeID.MatchString(name) {
+	if !nodeID.MatchString(name) && net.ParseIP(name) == nil {
 		return false, nil
 	}
 	named, err := o.consul.HasNode(ctx, name)
