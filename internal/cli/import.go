@@ -53,8 +53,9 @@ func (c *importCommand) Help() string {
       they tolerate more than the default of 3 s of silence.
 
   It reads up to 4 MiB as keepalived 2.2 does, with definitions and @ conditions.
-  It refuses ~SEQ and ~LST. It also reads the scripts of checks, if they are on
-  this machine, and warns of one that works by stopping keepalived.
+  It refuses ~SEQ and ~LST. It also reads the scripts, if they are on this
+  machine. It warns of one that cannot start, as without a #! line, that needs
+  what the systemd unit denies, or that works by stopping keepalived.
 
   Exit codes: 0 converted, 1 failure or a warning with -strict, 2 usage, 3 FILE cannot be
   read or converted.`, fs)

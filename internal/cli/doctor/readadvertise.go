@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -39,5 +40,11 @@ func advertises(args []string, root, cwd string) bool {
 			files = slices.Concat(files, hcl, json)
 		}
 	}
-	return slices.ContainsFunc(files, func(file string) bool { return advertiseKey.MatchString(readBeginning(file)) })
+	return slices.ContainsFunc(files, func(file string) bool {
+		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // reading a pipe would empty it
+			return false
+		}
+		text, _ := os.ReadFile(file)
+		return advertiseKey.Match(text)
+	})
 }

@@ -3,10 +3,8 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
@@ -20,11 +18,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
 )
 
-const (
-	systemctlTimeout = 5 * time.Second
-	// maxSearched is how much of a script or of Consul's configuration is searched, in bytes.
-	maxSearched = 64 << 10
-)
+const systemctlTimeout = 5 * time.Second
 
 // unitSandbox returns the sandbox of the installed unit, or nil if there is none.
 func unitSandbox(ctx context.Context) *Sandbox {
@@ -109,24 +103,26 @@ func readNetworkd(root fs.FS, ifindex int) (file string, kept bool) {
 	return file, kept
 }
 
+// hostFiles returns the files as this process sees them.
+func hostFiles() sandbox.Files {
+	dir, _ := os.Getwd() // if it fails, relative names begin at the root
+	return sandbox.Files{Root: os.DirFS("/"), Dir: dir, Path: filepath.SplitList(os.Getenv("PATH"))}
+}
+
 func readPrograms(cfg *config.Config) (programs []Program) {
+	files := hostFiles()
 	add := func(kind, name string, args []string) {
 		if len(args) == 0 {
 			return
 		}
-		text := shell(args...)
-		program, _ := exec.LookPath(args[0])
-		for _, word := range append(strings.Fields(strings.Join(args[1:], " ")), program) {
-			if script := readBeginning(word); strings.HasPrefix(script, "#!") || path.Ext(word) == ".sh" {
-				text += "\n" + script
-			}
-		}
-		p := Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: findProgram(args)}
+		text := shell(args...) + strings.Join(files.Scripts(args), "")
+		p := Program{Name: fmt.Sprintf("%s %q", kind, name), Text: text, Err: files.Verify(args)}
 		if kind == "check" {
 			p.Text, p.StopsKeepalived = sandbox.StopsKeepalived(text)
 		}
+		program, _ := files.Find(args[0])
 		if file, err := filepath.EvalSymlinks(program); err == nil && path.IsAbs(file) {
-			p.File, p.Private = file, onlyForRoot(os.DirFS("/"), file)
+			p.File, p.Private = file, onlyForRoot(files.Root, file)
 		}
 		programs = append(programs, p)
 	}
@@ -154,18 +150,4 @@ func onlyForRoot(root fs.FS, name string) string {
 		}
 	}
 	return ""
-}
-
-// readBeginning returns the beginning of a regular file, or nothing if it cannot.
-func readBeginning(name string) string {
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
-		return ""
-	}
-	file, err := os.Open(name)
-	if err != nil {
-		return ""
-	}
-	defer file.Close()
-	text, _ := io.ReadAll(io.LimitReader(file, maxSearched))
-	return string(text)
 }

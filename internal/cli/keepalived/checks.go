@@ -19,7 +19,7 @@ import (
 type check struct {
 	config.Check
 	comment
-	finder stopFinder
+	searcher searcher
 }
 
 // check returns the check for a track. Tracks of the same script, process or interface share one.
@@ -30,7 +30,7 @@ func (c *converter) check(t track) (*check, error) {
 	if len(c.checks) == maxBlocks {
 		return nil, t.entry.at.wrap(fmt.Errorf("the configuration exceeds the limit of %d checks", maxBlocks))
 	}
-	k := &check{Check: config.Check{Name: c.checkNames.unique(t.name), Interval: time.Second, Rise: 1, Fall: 1}, finder: c.finder}
+	k := &check{Check: config.Check{Name: c.checkNames.unique(t.name), Interval: time.Second, Rise: 1, Fall: 1}, searcher: c.searcher}
 	c.checks[t.blockID], c.out.checks = k, append(c.out.checks, k)
 	if t.kind == kindInterface {
 		return k, k.carrier(t)
@@ -136,12 +136,11 @@ func (k *check) script(d *directive) error {
 		}
 	}
 	k.Command = s.command()
-	if k.finder.stops(s) {
+	found := s.review(&k.comment, d, k.searcher)
+	if found.stops {
 		k.warn(d, "it stops keepalived, which no longer moves anything, so the address may stay on a dead service: %s", sandbox.ExitInstead)
-		s.text, _ = sandbox.StopsKeepalived(s.text) // or the review would advise root for that command
 	}
-	s.review(&k.comment, d)
-	if (sandbox.Limits{NoProcesses: true}).Obstacles(s.text) != nil {
+	if slices.ContainsFunc(found.obstacles, func(o sandbox.Obstacle) bool { return o.Kind == sandbox.Processes }) {
 		k.remark(d, anyProcess)
 	}
 	if args := s.args; len(args) == 3 && path.Base(args[0]) == "killall" && args[1] == "-0" {

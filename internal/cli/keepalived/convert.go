@@ -9,8 +9,8 @@ import (
 
 // converter maps directives to blocks.
 type converter struct {
-	out    *output
-	finder stopFinder
+	out      *output
+	searcher searcher
 
 	strict     bool                   // vrrp_strict
 	refresh    time.Duration          // vrrp_garp_master_refresh, or 0
@@ -32,7 +32,7 @@ func newConverter(out *output, s Source) *converter {
 	return &converter{
 		out: out, defined: map[blockID]*directive{}, served: map[netip.Addr]position{}, checks: map[blockID]*check{},
 		weightings: map[blockID]weighting{}, checkNames: names{}, hookNames: names{}, groupNames: names{},
-		finder: stopFinder{s, map[string]bool{}},
+		searcher: newSearcher(s),
 	}
 }
 
@@ -77,7 +77,7 @@ func (c *converter) topLevel(d *directive) error {
 		}
 	case "virtual_server":
 		c.out.top.leaveOut(d)
-		c.finder.reviewServer(&c.out.top, d)
+		c.searcher.reviewServer(&c.out.top, d)
 	default:
 		c.out.top.leaveOut(d)
 	}

@@ -91,7 +91,7 @@ func (c *converter) hooks(u *unit) {
 	for _, s := range subjects {
 		for _, keyword := range notifyKeywords {
 			if n := s.notify[keyword]; n != nil {
-				for _, h := range s.hooks(n.line, n.program) {
+				for _, h := range s.hooks(n.line, n.program, c.searcher) {
 					h.name, h.unit = c.hookNames.unique(s.name+"-"+h.name), u
 					c.out.hooks = append(c.out.hooks, h)
 				}
@@ -101,14 +101,20 @@ func (c *converter) hooks(u *unit) {
 }
 
 // hooks converts one notify directive. The caller prefixes the hooks' names with the subject's.
-func (s subject) hooks(d *directive, program script) []hook {
+func (s subject) hooks(d *directive, program script, r searcher) []hook {
 	notes := comment{title: fmt.Sprintf("%s of %s, %s", d.keyword(), s.name, d.at)}
-	program.review(&notes, d)
+	if program.review(&notes, d, r).stops {
+		notes.warn(d, "it stops keepalived, which no longer moves anything, so remove that command")
+	}
 	if program.trailing {
 		notes.warn(d, "the word after the script names a user, but %s", runsAsAgent)
 	}
-	if d.keyword() != "notify_master" {
-		notes.warn(d, "a hook runs only where the addresses arrive or leave, never on a standby. A stop or a failed check counts as released, that is BACKUP")
+	const onlyOwner = "the hook runs only where the addresses arrive or leave, never on a standby. A stop or a failed check counts as released, that is BACKUP"
+	switch d.keyword() {
+	case "notify_backup", "notify_stop":
+		notes.warn(d, onlyOwner)
+	case "notify_fault", "notify":
+		notes.warn(d, "%s. To run the hook for FAULT on any host whose check fails, add the event %q to it", onlyOwner, config.HookUnfit)
 	}
 	if d.keyword() == "notify" {
 		state := func(name string, on []config.HookEvent, notes comment) hook {

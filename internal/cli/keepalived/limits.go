@@ -21,8 +21,6 @@ const (
 	maxGroup = 10_000
 	// maxScripts limits the bytes of all lines with a script, which cost the most to convert.
 	maxScripts = 512 << 10
-	// maxSearched is how much of a script's file is searched, in bytes.
-	maxSearched = 64 << 10
 	// maxDepth limits the nesting of blocks, of includes and of definitions. Real files need five.
 	maxDepth = 32
 	// maxNames limits the file names that includes examine, whether or not they match.

@@ -10,8 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/zclconf/go-cty/cty"
-
-	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 )
 
 // script is the program of a vrrp_script or of a notify keyword.
@@ -61,8 +59,9 @@ func (s script) command(more ...string) []string {
 	return verbatim(slices.Concat(s.args, more))
 }
 
-// review warns of anything that may keep a script from running as it does under keepalived.
-func (s script) review(notes *comment, d *directive) {
+// review warns of anything that may keep a script from running as it does under keepalived. The caller warns of a script
+// that stops keepalived.
+func (s script) review(notes *comment, d *directive, r searcher) findings {
 	switch program := s.args[0]; {
 	case s.needsShell():
 		notes.warn(d, "it does not begin with a program, so bash runs it. keepalived 2 ignores such a script, or gives it to sh")
@@ -74,10 +73,16 @@ func (s script) review(notes *comment, d *directive) {
 	if slices.ContainsFunc(s.args, alteredByHCL) {
 		notes.warn(d, "sh starts the program, because an HCL string cannot hold the exact bytes of an argument")
 	}
-	for _, o := range sandbox.Shipped().Obstacles(s.text) {
+	// If no script is here, the configuration may be that of another machine.
+	if err := r.Verify(s.command()); err != nil && r.Scripts(s.args) != nil {
+		notes.warn(d, "the agent cannot run it, so it fails each time: %v", err)
+	}
+	all := r.search(s)
+	for _, o := range all.obstacles {
 		found, cure := o.Explain()
 		notes.warn(d, "under the packaged systemd unit, it %s: %s", found, cure)
 	}
+	return all
 }
 
 // alteredByHCL reports whether HCL, whose strings are UTF-8 in normal form C, would alter a text.

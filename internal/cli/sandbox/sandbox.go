@@ -1,5 +1,5 @@
-// Package sandbox finds what a check or hook cannot do under the agent, mostly because of its systemd unit. It goes by the
-// text of a command line or a script, and runs nothing.
+// Package sandbox finds what a check or hook cannot do under the agent, mostly because of its systemd unit. It reads
+// command lines and scripts, for both import and doctor, and runs nothing.
 package sandbox
 
 import (

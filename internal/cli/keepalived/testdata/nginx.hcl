@@ -36,8 +36,9 @@ check "nginx_runs" {
 }
 
 # notify of NGINX, line 42
-# - Warning: line 42, notify: a hook runs only where the addresses arrive or leave, never on a
-#   standby. A stop or a failed check counts as released, that is BACKUP.
+# - Warning: line 42, notify: the hook runs only where the addresses arrive or leave, never on
+#   a standby. A stop or a failed check counts as released, that is BACKUP. To run the hook for
+#   FAULT on any host whose check fails, add the event "unfit" to it.
 hook "NGINX-notify-master" {
   on      = ["acquired"]
   command = ["/usr/local/lib/nginx/state-changed", "INSTANCE", "NGINX", "MASTER", "101"]

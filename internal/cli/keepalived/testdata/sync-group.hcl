@@ -39,8 +39,9 @@ check "uplink" {
 }
 
 # notify of ROUTER, line 20
-# - Warning: line 20, notify: a hook runs only where the addresses arrive or leave, never on a
-#   standby. A stop or a failed check counts as released, that is BACKUP.
+# - Warning: line 20, notify: the hook runs only where the addresses arrive or leave, never on
+#   a standby. A stop or a failed check counts as released, that is BACKUP. To run the hook for
+#   FAULT on any host whose check fails, add the event "unfit" to it.
 hook "ROUTER-notify-master" {
   on      = ["acquired"]
   command = ["/usr/local/bin/router-state", "GROUP", "ROUTER", "MASTER", "0"]

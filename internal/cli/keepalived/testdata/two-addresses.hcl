@@ -48,7 +48,7 @@ hook "FIRST-master" {
 }
 
 # notify_backup of FIRST, line 41
-# - Warning: line 41, notify_backup: a hook runs only where the addresses arrive or leave,
+# - Warning: line 41, notify_backup: the hook runs only where the addresses arrive or leave,
 #   never on a standby. A stop or a failed check counts as released, that is BACKUP.
 hook "FIRST-backup" {
   on      = ["released"]
@@ -58,8 +58,9 @@ hook "FIRST-backup" {
 }
 
 # notify_fault of FIRST, line 42
-# - Warning: line 42, notify_fault: a hook runs only where the addresses arrive or leave, never
-#   on a standby. A stop or a failed check counts as released, that is BACKUP.
+# - Warning: line 42, notify_fault: the hook runs only where the addresses arrive or leave,
+#   never on a standby. A stop or a failed check counts as released, that is BACKUP. To run the
+#   hook for FAULT on any host whose check fails, add the event "unfit" to it.
 hook "FIRST-fault" {
   on      = ["lost", "conflict"]
   command = ["/etc/keepalived/notify.sh", "fault"]
@@ -76,7 +77,7 @@ hook "SECOND-master" {
 }
 
 # notify_backup of SECOND, line 66
-# - Warning: line 66, notify_backup: a hook runs only where the addresses arrive or leave,
+# - Warning: line 66, notify_backup: the hook runs only where the addresses arrive or leave,
 #   never on a standby. A stop or a failed check counts as released, that is BACKUP.
 hook "SECOND-backup" {
   on      = ["released"]
@@ -86,8 +87,9 @@ hook "SECOND-backup" {
 }
 
 # notify_fault of SECOND, line 67
-# - Warning: line 67, notify_fault: a hook runs only where the addresses arrive or leave, never
-#   on a standby. A stop or a failed check counts as released, that is BACKUP.
+# - Warning: line 67, notify_fault: the hook runs only where the addresses arrive or leave,
+#   never on a standby. A stop or a failed check counts as released, that is BACKUP. To run the
+#   hook for FAULT on any host whose check fails, add the event "unfit" to it.
 hook "SECOND-fault" {
   on      = ["lost", "conflict"]
   command = ["/etc/keepalived/notify.sh", "fault"]
