@@ -19,6 +19,7 @@ type judge struct {
 	hits    []*hit        // that may still have an effect
 	pending bool          // an address that can be served was down at the last look
 	led     time.Duration // when Consul was last seen with a leader
+	delay   delay
 }
 
 // judged is what the judge remembers of an address.
@@ -41,7 +42,7 @@ type judged struct {
 }
 
 func newJudge(c *cluster) *judge {
-	j := &judge{c: c, cases: map[netip.Addr]*judged{}}
+	j := &judge{c: c, cases: map[netip.Addr]*judged{}, delay: delay{due: map[netip.Addr]time.Duration{}}}
 	for _, addr := range c.addrs {
 		j.cases[addr] = &judged{granted: map[*excuse]int{}, excused: map[int]bool{}}
 	}
@@ -188,10 +189,26 @@ func (j *judge) object(addr netip.Addr, err error) {
 		j.c.violate("%s %v", addr, err)
 	}
 	a := j.cases[addr]
-	_, from, bound := a.Excused()
-	overdue := j.c.log.elapsed() - max(from+bound, a.served)
+	overdue := j.c.log.elapsed() - a.deadline()
 	if a.down && overdue > a.settings.Ceiling() && !j.c.failures.anyGrave() {
 		j.c.violate("%s stays down, %s beyond its bound", addr, overdue)
+	}
+}
+
+// deadline returns from when on the address has no excuse for being down.
+func (a *judged) deadline() time.Duration {
+	_, from, bound := a.Excused()
+	return max(from+bound, a.served)
+}
+
+// measureDelay follows a look. It adds to the cluster's first violation how late an address has come back.
+func (j *judge) measureDelay(addr netip.Addr, a *judged, v view, objects bool) {
+	if a.down && objects {
+		j.delay.begin(addr, a.deadline())
+	} else if !a.down {
+		if report := j.delay.end(addr, v.at, v.sight(nil).Served); report != "" {
+			j.c.failures.setOutcome(report)
+		}
 	}
 }
 
@@ -236,8 +253,9 @@ func (j *judge) look(addr netip.Addr, a *judged) error {
 		return one.Look(v.at, v.sight(rejects), a.settings)
 	})
 	if !v.answered && j.c.transferMayFollow(addr) {
-		return nil // the next look knows the cause
+		err = nil // the next look knows the cause
 	}
+	j.measureDelay(addr, a, v, err != nil)
 	return err
 }
 

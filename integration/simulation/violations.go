@@ -27,6 +27,8 @@ type violations struct {
 	texts []string
 	first string // the kind of the first
 	grave bool
+	// outcome is known only later, and stands in the first line, which is all that the list of findings shows.
+	outcome string
 }
 
 func (v *violations) add(format string, args ...any) {
@@ -40,6 +42,13 @@ func (v *violations) add(format string, args ...any) {
 		v.texts = append(v.texts, fmt.Sprintf(format, args...))
 	}
 	v.grave = v.grave || firstGrave
+}
+
+// setOutcome says what has come of the violations, in place of an earlier outcome.
+func (v *violations) setOutcome(text string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.outcome = text
 }
 
 // particulars matches the verbs of a format, and the hosts, addresses and times in a text.
@@ -75,7 +84,11 @@ func (v *violations) kind() string {
 func (v *violations) String() string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return strings.Join(v.texts, "\n")
+	texts := slices.Clone(v.texts)
+	if v.outcome != "" {
+		texts[0] += "; " + v.outcome
+	}
+	return strings.Join(texts, "\n")
 }
 
 // violate records a violation, and the log gets it too.
