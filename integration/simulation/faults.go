@@ -54,6 +54,8 @@ type kind struct {
 	// themselves because of it.
 	address bool
 	ends    int
+	// erases: it frees the lock and replaces its record, so that the owner cannot write a last one.
+	erases bool
 	// late: requests to Consul may be carried out long after they were made.
 	late bool
 	// bearable is how long it may last without any address moving; nil: it may move

@@ -25,7 +25,7 @@ var consulFaults = []kind{
 	{name: "session destroyed", weight: 4, begin: sessionDestroyed, cause: availability.LockLost, exits: []int{exitLost}},
 	{name: "key deleted", weight: 4, begin: keyDeleted, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
 	{name: "key overwritten", weight: 4, begin: keyOverwritten, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
-	{name: "lock unlocked", weight: 2, begin: keyUnlocked, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1},
+	{name: "lock unlocked", weight: 2, begin: keyUnlocked, cause: availability.LockLost, exits: []int{exitLost}, address: true, ends: 1, erases: true},
 	{name: "snapshot restored", weight: 2, shortest: 5100 * ms, longest: 12 * sec, begin: snapshotRestored, cause: availability.NoConsul, blocks: true, exits: []int{exitLost}},
 	{name: "consul lock", weight: 3, shortest: 500 * ms, longest: 20 * sec, begin: consulLock, cause: availability.NoConsul, blocks: true, bearable: forEver, address: true},
 	{name: "list filtered", weight: 4, shortest: 100 * ms, longest: 20 * sec, begin: listFiltered, cause: availability.NoConsul, blocks: true, bearable: shorterThanSession, exits: []int{exitLost}},

@@ -151,7 +151,20 @@ func (c *cluster) recovering(addr netip.Addr) bool {
 func (c *cluster) contested(addr netip.Addr) bool {
 	policy := c.vipOf(addr).OnConflict
 	tolerated := policy == config.ConflictLog || policy == config.ConflictDefend // the record names it only in the next handover
-	return c.claimed(addr, strangerMemory+contestedFor) && (tolerated || c.ledger.contested(c.lockOf(addr)))
+	recorded := c.ledger.contested(c.lockOf(addr))
+	if c.claimed(addr, strangerMemory+contestedFor) {
+		return tolerated || recorded
+	}
+	// The hosts' clocks may differ, so a new process counts from when it first sees the record.
+	return recorded && c.claimed(addr, c.log.elapsed()) && c.startedWithin(strangerMemory+contestedFor)
+}
+
+// startedWithin reports whether any host has started a process within some time.
+func (c *cluster) startedWithin(d time.Duration) bool {
+	return slices.ContainsFunc(c.hosts, func(h *host) bool {
+		p := h.latest.Load()
+		return p != nil && c.lately(p.began, d)
+	})
 }
 
 // claimed reports whether a machine other than the owner has claimed an address within some time.

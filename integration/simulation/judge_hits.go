@@ -21,6 +21,7 @@ type hit struct {
 	addrs  []netip.Addr // nil: it concerns all addresses
 	exits  bool         // a process may exit because of these addresses, and hand its others over
 	claims bool         // another machine may claim the addresses
+	erases bool         // their locks lose their records
 	began  time.Duration
 	over   time.Duration // when the fault has ended; 0: it lasts
 
@@ -32,7 +33,7 @@ type hit struct {
 
 // hitOf returns the beginning of a fault.
 func (c *cluster) hitOf(f fault) hit {
-	h := hit{fault: f.number, cause: f.kind.cause, blocks: f.kind.blocks, exits: len(f.kind.exits) > 0}
+	h := hit{fault: f.number, cause: f.kind.cause, blocks: f.kind.blocks, exits: len(f.kind.exits) > 0, erases: f.kind.erases}
 	h.claims = slices.Contains(f.kind.exits, exitConflict)
 	switch {
 	case f.kind.scripted():
@@ -160,7 +161,7 @@ func (j *judge) chargeFor(e *excuse, addr netip.Addr, cause availability.Cause, 
 	if j.crowded(addr) {
 		a.settings.Proofs = j.c.settings(addr, availability.Return).Proofs
 	}
-	a.settings.Answering = !j.crowded(addr) && !slices.ContainsFunc(j.hits, func(h *hit) bool { return h.claims })
+	a.settings.Answering = !j.crowded(addr) && !slices.ContainsFunc(j.hits, func(h *hit) bool { return j.c.needsSilence(h, addr) })
 	checked := a.settings.HostCheck > 0 && (cause == availability.DeadHost || cause == availability.DeadLink)
 	slow := excusesWhere(func(e *excuse) bool { return checked && e.slow != nil && e.slow(s) })
 	a.checked = checked && slowed(a.settings, slow, nil).HostCheck > 0
@@ -168,6 +169,13 @@ func (j *judge) chargeFor(e *excuse, addr netip.Addr, cause availability.Cause, 
 	a.tell(e, func(one *availability.Judge, rejects *excuse) {
 		one.Disturb(s.now, cause, slowed(a.settings, slow, rejects), moves)
 	})
+}
+
+// needsSilence reports whether the proof after a hit must wait out a silence, although the owner's host answers. Another
+// machine may have claimed the address. And without a record, a dead member may be the owner for as long as it has a key.
+func (c *cluster) needsSilence(h *hit, addr netip.Addr) bool {
+	erased := h.erases && slices.Contains(h.addrs, addr)
+	return h.claims || (erased && c.nuisances.has(deadMember) && c.consul.Get(c.keys.Member(c.gone.name)) != nil)
 }
 
 // crowded reports whether several faults are felt. With failover, an outage of Consul is not among them.
