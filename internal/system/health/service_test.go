@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,10 +17,16 @@ import (
 // instances is what a Consul agent answers.
 type instances []consul.ServiceInstance
 
-// scriptedAgent answers with the instances that a test has stored.
-type scriptedAgent struct{ atomic.Value }
+// scriptedAgent answers with the instances that a test has stored, unless it is down.
+type scriptedAgent struct {
+	atomic.Value
+	down atomic.Bool
+}
 
 func (a *scriptedAgent) ServiceInstances(context.Context, string) ([]consul.ServiceInstance, error) {
+	if a.down.Load() {
+		return nil, errors.New("connection refused")
+	}
 	return a.Load().(instances), nil
 }
 
@@ -65,4 +72,27 @@ func TestInstancesOfAService(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The grace after a restart of the Consul agent ends with its first healthy answer. A later crash of the service counts at once.
+func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			agent scriptedAgent
+			fit   atomic.Bool
+		)
+		agent.Store(instances{{ID: "web", Checks: 1}})
+		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent,
+			State{}, func(s State) { fit.Store(s.Fit) })
+		time.Sleep(time.Second / 2) // so that each change falls between two runs
+		agent.down.Store(true)
+		time.Sleep(time.Second)
+		agent.down.Store(false)
+		time.Sleep(time.Second)
+		assert.True(t, fit.Load(), "after the restart")
+
+		agent.Store(instances{{ID: "web", Checks: 1, Reason: "web is dead"}})
+		time.Sleep(time.Second)
+		assert.False(t, fit.Load(), "one interval after the crash")
+	})
 }
