@@ -47,6 +47,12 @@ func TestRun(t *testing.T) {
 	}
 }
 
+// A program may write more than is kept, and more than a pipe holds. A closed pipe would kill it, and fail a healthy check.
+func TestLongOutputIsNoFailure(t *testing.T) {
+	r := command.Run(t.Context(), []string{"head", "-c", "2000000", "/dev/zero"}, nil)
+	require.NoError(t, r.Err)
+}
+
 func TestEnvironment(t *testing.T) {
 	r := command.Run(t.Context(), []string{"/usr/bin/env"}, []string{"A=b", "C=d e"})
 	require.NoError(t, r.Err)
