@@ -66,6 +66,9 @@ func TestChoose(t *testing.T) {
 	}{
 		"IPv4": {operatorAdds, "10.77.0.1/24", "10.77.0.2/24", "10.77.0.100/32"},
 		"IPv6": {operatorAdds6, "fd77::1/64", "fd77::2/64", "fd77::100/128"},
+
+		"IPv4 with a prefix length": {operatorAdds, "10.77.0.1/24", "10.77.0.2/24", "10.77.0.100/24"},
+		"IPv6 with a prefix length": {operatorAdds6, "fd77::1/64", "fd77::2/64", "fd77::100/64"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			newNetns(t)
