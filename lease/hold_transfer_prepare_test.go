@@ -153,6 +153,26 @@ func TestTransferIsCancelledDuringPrepare(t *testing.T) {
 	})
 }
 
+// Consul's leader dies while Prepare runs. A transfer now would leave the address without an owner.
+func TestLeaderDiesDuringPrepare(t *testing.T) {
+	p := &preparation{takes: 3 * time.Second}
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
+		b.drain("h1")
+		sleep(time.Second)
+		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
+		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
+			return !strings.HasPrefix(r.URL.Path, "/v1/agent/") && noLeader(w, r)
+		})
+		sleep(12 * time.Second)
+		require.Empty(t, h.lost, "the owner has stopped serving")
+		assert.Equal(t, int32(1), p.calls.Load(), "Prepare does not run again without a leader")
+		assert.Equal(t, int32(1), p.kept.Load())
+		b.consul.On(nil)
+		next.acquired()
+		h.ends(Transferred)
+	})
+}
+
 func TestFailing(t *testing.T) {
 	lock := ours
 	lock.Failing = assert.AnError

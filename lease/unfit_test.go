@@ -2,6 +2,8 @@ package lease
 
 import (
 	"errors"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,6 +60,32 @@ func TestNobodyIsFit(t *testing.T) {
 		next.acquired()
 		h.ends(Transferred)
 		next.stops("done")
+	})
+}
+
+// The service returns on all hosts at once, and the other member is the first to say so. The owner is fit too, so the address stays.
+func TestARecoveredOwnerStaysBeforeItsMemberKeySaysSo(t *testing.T) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
+		o.contenders[vip].Set(unfit(false))
+		settle()
+		b.contenders[vip].Set(unfit(false))
+		settle()
+		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
+			if strings.Contains(body(r), "p/.members/h1") {
+				time.Sleep(time.Second)
+			}
+			return false
+		})
+		b.contenders[vip].Set(ours)
+		o.contenders[vip].Set(ours)
+		sleep(time.Second / 2)
+		v, _ := b.process.latest.Get()
+		require.True(t, v.Members["h1"].IsUnfit(vip) && !v.Members["h2"].IsUnfit(vip), "the keys show only the other member as fit")
+		settle()
+		require.Empty(t, h.lost, "the owner has handed over")
+		b.consul.On(nil)
+		h.stops("done")
+		next.acquired()
 	})
 }
 
