@@ -65,6 +65,18 @@ func TestHandoversConfirmAhead(t *testing.T) {
 	})
 }
 
+// A finished handover frees its places in the queue, so no later one waits, however many the process has seen.
+func TestFinishedHandoversDelayNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, began := new(handovers), time.Now()
+		for range 2 * handoversAhead {
+			end := h.from("h2").begin(t.Context(), handoverStall, func() {})
+			end()
+		}
+		assert.Zero(t, time.Since(began))
+	})
+}
+
 func TestHandoverDoesNotBeginAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := new(handovers).from("h2")
