@@ -11,6 +11,7 @@ check "answers" {                          # moves if it crashes or hangs, also 
 }
 
 vip "10.77.0.100" {
-  require   = ["registered", "answers"]
-  on_outage = "failover"                   # for hosts that are Consul's servers
+  require           = ["registered", "answers"]
+  on_outage         = "failover" # for hosts that are Consul's servers
+  reset_connections = true       # or requests under way hang after a move
 }

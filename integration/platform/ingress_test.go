@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -26,27 +28,14 @@ type ingress struct {
 func TestIngressTutorial(t *testing.T) {
 	t.Parallel()
 	s := newIngress(t)
-	first := s.systems[0]
-
-	write(first, "traefik.nomad.hcl", s.page.file("traefik.nomad.hcl"))
-	s.runs("nomad job run", first)
-	s.shows(s.page.transcript("curl"), s.systems...)
-
-	s.writes("vip.hcl")
-	s.shows(s.page.transcript("consul-vip validate"), first)
-	s.givesAccess()
-	s.obeysDoctor()
-
-	s.runs("chmod 700", s.systems...)
-	s.NotContains(s.does(first, "exec 2>&1\n"+s.page.next("consul-vip job")), "Warning")
-	s.shows(s.page.transcript("consul-vip status"), first)
-	s.allContend()
-	s.Await(s.prints(first, "consul-vip doctor", `ok +checks +this host passes`))
+	s.opens()
 
 	client := visitor{s.Client, traefikPing}
 	s.moves("the kill of Traefik", client, s.byCommand("alloc="))
-	s.shows(s.page.transcript("consul-vip history"), first)
+	s.shows(s.page.transcript("consul-vip history"), s.systems[0])
 
+	// To save time, Nomad replaces the other instances of the application during the update of Traefik.
+	tries(s.Scene, "a deployment", func() { s.deploys(1) })
 	tries(s.Scene, "an update of Traefik", s.updatesTraefik)
 	tries(s.Scene, "a restart of Consul", s.restartsConsul)
 
@@ -57,7 +46,8 @@ func TestIngressTutorial(t *testing.T) {
 	s.losesTwoHosts(client)
 }
 
-// newIngress starts the cluster that the tutorial assumes. As by default, its Consul has no bind_addr.
+// newIngress starts the cluster that the tutorial assumes. Its Consul binds to all addresses, as by default. That
+// setting stands in the file of Consul's package, which the tutorial's file must override.
 func newIngress(t *testing.T) *ingress {
 	t.Helper()
 	scene.Program(t, lab.Traefik)
@@ -67,6 +57,8 @@ func newIngress(t *testing.T) *ingress {
 	s := &ingress{tokens: make(map[*lab.Host]string)}
 	s.site = newSite(t, lab.ClusterConfig{Token: scene.ManagementToken}, func(b *scene.System) {
 		b.Does("sed", "-i", "/bind_addr/d", "/etc/consul.d/cluster.json")
+		write(b, "/etc/consul.d/consul.hcl", `bind_addr = "0.0.0.0"`)
+		b.Does("sed", "-i", "s/^hosts:.*/hosts: files/", "/etc/nsswitch.conf") // Python would wait for a DNS server at its start
 		write(b, "/etc/nomad.d/token.hcl", fmt.Sprintf("consul { token = %q }\n", scene.ManagementToken))
 		write(b, driverFile, driver)
 		write(b, "/usr/lib/systemd/system/"+scene.Unit, scene.Example(t, scene.Unit))
@@ -77,21 +69,68 @@ func newIngress(t *testing.T) *ingress {
 	return s
 }
 
+// opens follows the tutorial until the address serves the application's page.
+func (s *ingress) opens() {
+	s.T.Helper()
+	first := s.systems[0]
+	write(first, "traefik.nomad.hcl", s.withToken(s.page.file("traefik.nomad.hcl")))
+	s.runs("nomad job run", first)
+	s.shows(s.page.transcript("curl"), s.systems...)
+
+	write(first, "vip.hcl", s.page.file("vip.hcl"))
+	s.shows(s.page.transcript("consul-vip validate"), first)
+	s.givesAccess()
+	s.obeysDoctor()
+
+	s.runs("chmod 700", s.systems...)
+	s.NotContains(s.does(first, "exec 2>&1\n"+s.page.next("consul-vip job")), "Warning")
+	s.shows(s.page.transcript("consul-vip status"), first)
+	s.allContend()
+
+	write(first, "hello.nomad.hcl", s.page.file("hello.nomad.hcl"))
+	s.runs("nomad job run", first)
+	for _, b := range s.systems {
+		s.Await(s.prints(b, "consul-vip doctor", `ok +checks +this host passes`))
+	}
+	s.shows(s.page.transcript("curl"), first)
+	s.applicationRuns()
+}
+
+// withToken gives Traefik's job the token that the step for ACLs describes. Adding it only then would cost an update.
+func (s *ingress) withToken(job string) string {
+	s.T.Helper()
+	acl := s.Cluster.Servers[0].API.ACL()
+	policy, _, err := acl.PolicyCreate(&api.ACLPolicy{
+		Name: "traefik", Rules: `service_prefix "" { policy = "read" }` + "\n" + `node_prefix "" { policy = "read" }`,
+	}, nil)
+	s.NoError(err)
+	token, _, err := acl.TokenCreate(&api.ACLToken{Policies: []*api.ACLTokenPolicyLink{{ID: policy.ID}}}, nil)
+	s.NoError(err)
+	return s.edited(job, "config {", fmt.Sprintf("env { CONSUL_HTTP_TOKEN = %q }\nconfig {", token.SecretID))
+}
+
+// edited replaces a text, which a job must have.
+func (s *ingress) edited(job, text, by string) string {
+	s.T.Helper()
+	s.Contains(job, text)
+	return strings.Replace(job, text, by, 1)
+}
+
 // givesAccess is the step for ACLs.
 func (s *ingress) givesAccess() {
 	s.T.Helper()
 	policy := scene.Example(s.T.T, "host-policy.hcl") + s.page.next(`service "traefik"`)
-	line := s.page.next("consul { token_file")
+	first := s.systems[0]
+	write(first, "vip.hcl", s.does(first, "cat vip.hcl")+s.page.next("consul { token_file"))
 	for _, b := range s.systems {
 		write(b, "/usr/share/doc/consul-vip/examples/host-policy.hcl", policy)
-		write(b, "vip.hcl", s.does(b, "cat vip.hcl")+line)
 	}
 	s.createsTokens()
 	for _, b := range s.systems {
 		s.tokens[b.Host] = b.Does("cat", tokenFile)
 	}
 	s.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
-	s.shows(s.page.transcript("consul-vip doctor"), s.systems[0])
+	s.Await(s.prints(first, "consul-vip doctor -config=vip.hcl || true", `ok +acl `))
 }
 
 // obeysDoctor applies doctor's fix to one host after the other. Consul's leader is last, so that there is only one election.
@@ -102,32 +141,9 @@ func (s *ingress) obeysDoctor() {
 	for _, h := range s.ByRole("follower") {
 		b := s.systemOf(h)
 		s.does(b, withOwnAddress(fix, h))
-		s.Await(s.prints(b, doctor[0].command, `ok +consul-bind`))
 		s.shows(voters, b)
 	}
-}
-
-// updatesTraefik requires that no connection is refused while Nomad replaces Traefik on all hosts.
-func (s *ingress) updatesTraefik() {
-	s.allContend()
-	visits, stop := visit(s.Scene, s.Client, traefikPing)
-	defer stop()
-	s.Await(visits.answered())
-	began := time.Now()
-	flag := fmt.Sprintf("--entryPoints.update%d.address=:0", began.Unix()) // another one in each try
-	first := s.systems[0]
-	write(first, "update.nomad.hcl", strings.Replace(s.does(first, "cat traefik.nomad.hcl"), "args = [", fmt.Sprintf("args = [%q,", flag), 1))
-	s.does(first, "nomad job run -detach update.nomad.hcl")
-	for _, b := range s.systems {
-		s.AwaitWithin(3*scene.Soon, s.prints(b, "pgrep -ax traefik", flag))
-	}
-	s.allContend()
-	s.Await(visits.answered())
-	stop()
-	s.T.Logf("%d answers, at most %v apart", visits.answers, visits.gap.Round(time.Millisecond))
-	if visits.refused > 0 {
-		s.Missed(fmt.Sprintf("an update that refuses no connection (saw %d)", visits.refused), began, time.Now())
-	}
+	s.Await(s.prints(s.systems[0], doctor[0].command, `ok +consul-bind`))
 }
 
 // restartsConsul requires that nothing moves while the owner's Consul, a follower, is away for several runs of the checks.
