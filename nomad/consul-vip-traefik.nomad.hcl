@@ -17,7 +17,10 @@
 # Traefik is not in Consul, check it by http = "http://127.0.0.1:8082/ping".
 #
 # Traefik listens on all addresses of the host, also on one that comes later, so
-# net.ipv4.ip_nonlocal_bind stays 0.
+# net.ipv4.ip_nonlocal_bind stays 0. It ignores all its arguments if /etc/traefik/traefik.yml exists.
+#
+# Give each application's task shutdown_delay = "5s", so that Traefik drops an instance before
+# Nomad ends it.
 #
 # Each client needs both binaries and a Consul agent, at 127.0.0.1:8500. Its Nomad must run as
 # root and enable the driver:
@@ -93,6 +96,12 @@ job "consul-vip" {
         args    = var.traefik_args
       }
 
+      # Traefik varies the interval at random. Without it, a request's retries can all hit the dead host.
+      template {
+        destination = "local/retry.yml"
+        data        = "http: {middlewares: {retry: {retry: {attempts: 10, initialInterval: 100ms}}}}"
+      }
+
       service {
         name = "traefik"
         port = "http"
@@ -109,7 +118,7 @@ job "consul-vip" {
 
       resources {
         cpu    = 200
-        memory = 128
+        memory = 512 # each connection needs some
       }
     }
   }
@@ -207,6 +216,8 @@ job "consul-vip" {
 
             require       = ["traefik"]
             when_none_fit = "${var.when_none_fit}"
+
+            reset_connections = true # or requests under way hang after a move
           }
           %{endfor~}
           %{if length(var.pool) > 0~}
@@ -297,6 +308,12 @@ variable "traefik_args" {
     "--entryPoints.ping.address=:8082",
     "--ping.entryPoint=ping",
     "--providers.consulCatalog.exposedByDefault=false", # routes are tags of services in Consul
+    "--providers.consulCatalog.refreshInterval=1s",     # notice a deployment in time
+
+    # Give up on a dead host, and try another instance. The task has the file.
+    "--serversTransport.forwardingTimeouts.dialTimeout=300ms",
+    "--entryPoints.web.http.middlewares=retry@file",
+    "--providers.file.filename=local/retry.yml",
   ]
 }
 
