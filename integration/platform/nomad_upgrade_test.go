@@ -1,0 +1,120 @@
+package platform
+
+// An operator who follows docs/guides/upgrade.md under Nomad.
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
+)
+
+// nextVersion differs from the present one only in its name, so nothing else changes the job that it prints.
+const nextVersion = "99.0.0"
+
+// refusedBefore is a configuration that 0.9.0 refuses, because the timeout exceeds the interval.
+const refusedBefore = `check "nomad" {
+  tcp      = "127.0.0.1:4646"
+  interval = "1s"
+  timeout  = "9s"
+}
+vip "10.77.0.100" { require = ["nomad"] }
+`
+
+// TestUpgradeGuide upgrades a printed job and goes back, and then upgrades a ready-made job. None of the three moves the address.
+func TestUpgradeGuide(t *testing.T) {
+	t.Parallel()
+	commit := releases.Commit("0.9.0") // also the version that its binary reports
+	old := scene.ReleasedBinary(t, commit)
+	s := newSite(t, lab.ClusterConfig{}, func(b *scene.System) { // so that the binary can be replaced
+		b.Does("sh", "-ec", "umount /usr/local/bin/consul-vip; install /usr/bin/consul-vip /usr/local/bin")
+	})
+	next, first := s.buildsAs(nextVersion), s.systems[0]
+	page := openPage(t, "guides/upgrade.md#Under Nomad")
+	printJob, run := page.next("./consul-vip job"), page.next("nomad job run")
+	validate, restart := page.next("nomad alloc exec"), page.next("nomad job restart")
+	updatesTo := func(binary string) {
+		s.downloads(binary)
+		s.does(first, printJob)
+		s.installsDownload()
+		s.does(first, run)
+	}
+
+	write(first, "vip.hcl", refusedBefore)
+	tries(s.Scene, "the upgrade", func() {
+		updatesTo(s.ConsulVIP)
+		s.whole()
+		s.staysUntilAllRun(nextVersion, func() { updatesTo(next) })
+	})
+
+	s.downloads(old)
+	_, err := s.shell(first, printJob)
+	s.ErrorContains(err, "timeout")
+	write(first, "vip.hcl", `vip "10.77.0.100" {}`)
+	tries(s.Scene, "the way back", func() {
+		updatesTo(next)
+		s.whole()
+		s.staysUntilAllRun(commit, func() { updatesTo(old) })
+	})
+
+	s.downloads(s.ConsulVIP)
+	s.installsDownload()
+	write(first, "refused.hcl", refusedBefore)
+	write(first, rawExecJob, scene.ReadFile(t, jobFiles(t), rawExecJob))
+	s.does(first, `nomad job stop -purge consul-vip; while pgrep -x consul-vip; do sleep 0.1; done`)
+	s.Await(s.Addresses.Unbound())
+	s.does(first, `nomad job run -var="config=$(cat refused.hcl)" `+rawExecJob)
+	s.whole()
+	alloc := s.does(first, `nomad node status -self | awk '/ consul-vip .* running / { print $1 }'`)
+	validate = strings.Replace(validate, "ALLOC", strings.TrimSpace(alloc), 1)
+	s.downloads(old)
+	_, err = s.shell(first, validate)
+	s.ErrorContains(err, "timeout")
+	s.downloads(next)
+	s.Contains(s.does(first, validate), "valid: 1 VIP")
+	s.installsDownload()
+	tries(s.Scene, "a job file", func() { s.staysUntilAllRun(nextVersion, func() { s.does(first, restart) }) })
+}
+
+// buildsAs builds this commit under another version.
+func (s *site) buildsAs(version string) (binary string) {
+	s.T.Helper()
+	binary = filepath.Join(s.T.TempDir(), "consul-vip")
+	out, err := exec.CommandContext(s.T.Context(), "go", "build", "-ldflags=-s -w -X main.version="+version, "-o", binary, "../../cmd/consul-vip").CombinedOutput()
+	s.NoError(err, "%s", out)
+	return binary
+}
+
+// downloads copies a binary to /root/consul-vip on every host.
+func (s *site) downloads(binary string) {
+	s.T.Helper()
+	content, err := os.ReadFile(binary)
+	s.NoError(err)
+	for _, h := range s.Servers {
+		s.NoError(os.WriteFile(filepath.Join(h.Dir, "disk", "root", "consul-vip"), content, 0o755))
+	}
+}
+
+// installsDownload puts that binary where Nomad finds it first.
+func (s *site) installsDownload() {
+	s.T.Helper()
+	for _, b := range s.systems {
+		s.does(b, "install consul-vip /usr/local/bin")
+	}
+}
+
+// staysUntilAllRun requires that an event gives every host an agent of a version, and that the address stays meanwhile.
+func (s *site) staysUntilAllRun(version string, event func()) {
+	s.T.Helper()
+	s.tasks().stays(s.allContend(), func() {
+		event()
+		s.AwaitWithin(4*scene.Soon, s.prints(s.systems[0], "consul-vip members", fmt.Sprintf(`(\nh\d +alive +%s .*){3}`, regexp.QuoteMeta(version))))
+	})
+}
