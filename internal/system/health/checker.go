@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
 	"regexp"
@@ -48,13 +50,6 @@ func newChecker(c config.Check, s *consulService) checker {
 // httpChecker gets a URL. Each run opens a new connection, so a service that accepts no
 // connections is unfit.
 func httpChecker(c config.Check) checker {
-	client := &http.Client{
-		Transport: &http.Transport{
-			DisableKeepAlives: true,
-			TLSClientConfig:   &tls.Config{InsecureSkipVerify: c.TLSSkipVerify},
-		},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
 	return func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.HTTP, nil)
 		if err != nil {
@@ -68,6 +63,16 @@ func httpChecker(c config.Check) checker {
 			}
 			req.Header.Set(name, value)
 		}
+		client := &http.Client{
+			Transport: &http.Transport{
+				DisableKeepAlives: true,
+				// The transport's own context outlives the run, so a service that hangs would collect handshakes.
+				DialTLSContext: func(_ context.Context, _, address string) (net.Conn, error) {
+					return dialTLS(ctx, address, tlsNames(req), c.TLSSkipVerify)
+				},
+			},
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
 		resp, err := client.Do(req)
 		if err != nil {
 			return withoutSecrets(err)
@@ -75,6 +80,36 @@ func httpChecker(c config.Check) checker {
 		defer resp.Body.Close()
 		return verifyResponse(c, resp)
 	}
+}
+
+// tlsNames returns the names to try in a TLS handshake, in order. TLS sends no IP address as a name (RFC 6066), and a server such
+// as Caddy then has no certificate. The Host header comes second, because the certificate may be for the IP address alone.
+func tlsNames(req *http.Request) []string {
+	host, site := req.URL.Hostname(), (&url.URL{Host: req.Host}).Hostname()
+	if _, err := netip.ParseAddr(host); err != nil || site == host || site == "" {
+		return []string{host}
+	}
+	return []string{host, site}
+}
+
+// dialTLS connects with the first of the names whose handshake succeeds, or else returns the last error.
+func dialTLS(ctx context.Context, address string, names []string, skipVerify bool) (_ net.Conn, failed error) {
+	for _, name := range names {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if err != nil {
+			return nil, err
+		}
+		secure := tls.Client(conn, &tls.Config{ServerName: name, InsecureSkipVerify: skipVerify})
+		failed = secure.HandshakeContext(ctx)
+		if failed == nil {
+			return secure, nil
+		}
+		_ = conn.Close()
+	}
+	if _, quotesName := errors.AsType[x509.HostnameError](failed); quotesName && len(names) > 1 {
+		return nil, errors.New("tls: the certificate is not valid for the Host header") // a header's value is not published
+	}
+	return nil, failed
 }
 
 // verifyResponse checks the status and the body of a response.

@@ -1,0 +1,106 @@
+package health
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
+)
+
+// site starts an HTTPS server that completes a handshake only for one name. It returns its URL, and a function that lists the
+// names of all handshakes. The certificate is for example.com and 127.0.0.1, by an unknown authority.
+func site(t *testing.T, name string) (url string, asked func() []string) {
+	var (
+		mu    sync.Mutex
+		names []string
+	)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.TLS = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		names = append(names, hello.ServerName)
+		if hello.ServerName != name {
+			return nil, errors.New("no certificate")
+		}
+		return server.TLS, nil
+	}}
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server.URL, func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return names
+	}
+}
+
+func TestHostHeaderAsTheTLSName(t *testing.T) {
+	for name, tt := range map[string]struct {
+		accepts, inURL, header string
+		verify                 bool
+		asked                  []string
+		reason                 string // empty: fit
+	}{
+		"a server that needs no name": {header: "example.com", asked: []string{""}},
+		"a server that needs it":      {accepts: "example.com", header: "example.com", asked: []string{"", "example.com"}},
+		"a header with a port":        {accepts: "example.com", header: "example.com:8443", asked: []string{"", "example.com"}},
+		"another site":                {accepts: "example.com", header: "example.org", asked: []string{"", "example.org"}, reason: "tls: internal error"},
+		"no header":                   {accepts: "example.com", asked: []string{""}, reason: "tls: internal error"},
+		"a name in the URL":           {accepts: "example.com", inURL: "localhost", header: "example.com", asked: []string{"localhost"}, reason: "tls: internal error"},
+		"an unknown authority":        {accepts: "example.com", header: "example.com", verify: true, asked: []string{"", "example.com"}, reason: "unknown authority"},
+		"another certificate":         {accepts: "secret.test", header: "secret.test", verify: true, asked: []string{"", "secret.test"}, reason: "not valid for the Host header"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			url, asked := site(t, tt.accepts)
+			c := config.Check{HTTP: url, TLSSkipVerify: !tt.verify}
+			if tt.inURL != "" {
+				c.HTTP = strings.Replace(url, "127.0.0.1", tt.inURL, 1)
+			}
+			if tt.header != "" {
+				c.Header = map[string]string{"host": tt.header}
+			}
+			err := run(t, c)
+			assert.Equal(t, tt.asked, asked())
+			if tt.reason == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.ErrorContains(t, err, tt.reason)
+			assert.NotContains(t, err.Error(), "secret")
+		})
+	}
+}
+
+func TestHandshakeEndsWithItsRun(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	c := config.Check{HTTP: "https://" + l.Addr().String(), Header: map[string]string{"Host": "example.com"}, Timeout: time.Second}
+	require.ErrorIs(t, run(t, c), errTimeout)
+
+	conn, err := l.Accept()
+	require.NoError(t, err)
+	defer conn.Close()
+	require.NoError(t, conn.SetDeadline(time.Now().Add(10*time.Second)))
+	_, err = io.ReadAll(conn)
+	assert.NoError(t, err, "the check has not closed its connection")
+}
+
+func TestHTTPSToAPlainPort(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	c := config.Check{HTTP: "https://" + server.Listener.Addr().String(), Header: map[string]string{"Host": "example.com"}}
+	assert.ErrorIs(t, run(t, c), http.ErrSchemeMismatch)
+}
