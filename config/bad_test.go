@@ -150,7 +150,7 @@ var badSources = []struct {
 	{"command empty", inCheck(`command = []`), "2:11", "The list is empty"},
 	{"command as a line", inCheck(`command = ["/bin/ok -q"]`), "2:11", "without a shell"},
 	{"command as text", inCheck(`command = "/bin/ok"`), "2:12", "list of string required"},
-	{"check service", inCheck(`service = "a_b"`), "2:11", "is not a service name"},
+	{"check service", inCheck(`service = "a b"`), "2:11", "is not a service name"},
 	{"check interval low", inTCP(`interval = "99ms"`), "3:12", "too short. interval must be between 100ms and 1h"},
 	{"check timeout", inTCP("interval = \"1s\"\ntimeout = \"61m\""), "4:11", "between 1ms and 1h"},
 	{"check timeout zero", inTCP(`timeout = "0s"`), "3:11", "too short"},

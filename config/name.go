@@ -72,6 +72,14 @@ func serviceName(s string) (string, string) {
 	return s, ""
 }
 
+// checkedService accepts the names that a pool accepts. Consul also registers a service whose name is no DNS label.
+func checkedService(s string) (string, string) {
+	if !isSegment(s) {
+		return "", fmt.Sprintf("%q is not a service name. Use letters, digits, dots, dashes and underscores.", s)
+	}
+	return s, ""
+}
+
 // longestSocket is the longest path of a unix socket: sun_path has 108 bytes with the zero
 // at its end.
 const longestSocket = 107

@@ -72,7 +72,7 @@ func (c *checker) check(raw rawCheck) Check {
 	check.HTTP = value(c, raw.HTTP, "", httpURL)
 	check.TCP = value(c, raw.TCP, "", hostPort)
 	check.Command = c.command(raw.Command)
-	check.Service = value(c, raw.Service, "", serviceName)
+	check.Service = value(c, raw.Service, "", checkedService)
 	check.Interface = value(c, raw.Interface, "", checkedInterface)
 	check.Process = value(c, raw.Process, "", processName)
 	c.oneTarget(raw)
