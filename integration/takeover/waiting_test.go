@@ -3,6 +3,7 @@ package takeover
 // What happens to keepalived's master while the agents wait beside it.
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -76,6 +77,34 @@ func virtualMACLeaves(s *scene.Scene) {
 	stopKeepalived(s, second)
 	s.Await(s.Addresses.AllBound())
 	s.T.Log("served after", time.Since(began))
+}
+
+// TestWaitBesideALostCarrier has the address configured on a member's host, whose carrier drops for 2 s. That member then reports
+// its link instead of the other program, although it keeps the address.
+func TestWaitBesideALostCarrier(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"release", "failover"} {
+		scene.RunTries(t, mode, func(t *testing.T) {
+			s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
+			member := s.Servers[0]
+			s.NoError(member.AddAddress("eth0", scene.PrefixOf(s.VIP)))
+			agents := startWaiting(s, fmt.Sprintf("on_outage = %q", mode), s.Servers...)
+			s.AwaitWithin(time.Minute, backsOffFrom(s, member, afterLongBackoff))
+			s.Pass(time.Second) // until the agents have asked for the address
+
+			began := time.Now()
+			s.NoError(member.Unplug("eth0"))
+			s.Await(s.CLI.NoteSays(s.Servers[1], "the link is down"))
+			s.Pass(2*time.Second - time.Since(began))
+			s.NoError(member.Plug("eth0"))
+			s.Pass(2 * time.Second)
+			s.Await(s.AnsweredBy(member))
+			noneHasBound(s, agents)
+
+			s.NoError(member.RemoveAddress("eth0", scene.PrefixOf(s.VIP)))
+			within(s, time.Now(), s.Addresses.AllBound())
+		})
+	}
 }
 
 // startWaiting starts agents as the shipped unit does. The first host must be the one that has the addresses.

@@ -165,14 +165,14 @@ func hostsOfProgram(keys *leasestate.State, vip string, mac net.HardwareAddr) []
 	return slices.DeleteFunc(hosts, func(node string) bool { return node != sender })
 }
 
-// programHasLetGo reports whether a living member knows an address, and no longer reports another program for it. While a host
-// stalls, its member key either stays as it was, or loses its session.
+// programHasLetGo reports whether a living member contends for an address again. While a host stalls, its member key either stays
+// as it was, or loses its session. An ineligible member names only one reason, so a link that is down would hide the program.
 func programHasLetGo(keys *leasestate.State, vip, node string) bool {
 	if keys == nil || keys.Members[node].Session == "" {
 		return false
 	}
 	_, contends := keys.Members[node].VIPs[vip]
-	return (contends || keys.WhyIneligible(vip, node) != "") && !peer.HasOtherProgram(keys, vip, node)
+	return contends && !peer.HasOtherProgram(keys, vip, node)
 }
 
 // awaitAnswer reports whether the stranger claims the address within strangerRetry.

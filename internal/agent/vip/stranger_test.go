@@ -87,6 +87,7 @@ func TestHowLongAStrangerMustBeSilent(t *testing.T) {
 		program  = `"ineligible":{"it is already bound to eth0 by another program":["10.0.1.0"]}`
 		contends = `"vips":{"10.0.1.0":100}`
 		unfit    = `"ineligible":{"check web: no disk":["10.0.1.0"]}`
+		linkDown = `"ineligible":{"the link is down":["10.0.1.0"]}`
 		unaware  = `"vips":{}`
 		quick    = 300 * time.Millisecond
 
@@ -101,7 +102,8 @@ func TestHowLongAStrangerMustBeSilent(t *testing.T) {
 		"a machine without an agent":        {outside, []string{contends}, contends, "s3", 0, 5 * time.Second},
 		"the same with a slow host check":   {outside, []string{contends}, contends, "s3", 8 * time.Second, 8 * time.Second},
 		"a member's program lets go":        {member, []string{program}, contends, "s3", 8 * time.Second, quick},
-		"the same on an unfit member":       {member, []string{program}, unfit, "s3", 0, quick},
+		"the same on an ineligible member":  {member, []string{program}, unfit, "s3", 0, 5 * time.Second},
+		"the member's link is down":         {member, []string{program}, linkDown, "s3", 0, 5 * time.Second},
 		"the stranger is not that program":  {outside, []string{program}, contends, "s3", 0, 5 * time.Second},
 		"the member stalls":                 {member, []string{program}, program, "s3", 0, 5 * time.Second},
 		"the member loses its session":      {member, []string{program}, contends, "", 0, 5 * time.Second},
