@@ -2,7 +2,9 @@ package netif
 
 import (
 	"net/netip"
+	"slices"
 
+	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 )
 
@@ -35,4 +37,16 @@ func (h *Host) Addresses() ([]Listed, error) {
 		listed = append(listed, Listed{a.prefix.Addr(), a.floating(), a.permanent, active[a.index], a.index})
 	}
 	return listed, err
+}
+
+// Floating reports whether a Host has bound addr in the network namespace of the calling thread. It returns false if it cannot
+// list the addresses. It is safe for concurrent use.
+func Floating(addr netip.Addr) bool {
+	h, err := Open(AgentTag, hclog.NewNullLogger())
+	if err != nil {
+		return false
+	}
+	defer h.Close()
+	found, _ := h.bindingsOf(addr)
+	return slices.ContainsFunc(found, address.floating)
 }

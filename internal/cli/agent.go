@@ -24,6 +24,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/system/nomad"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/operator"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 type agentCommand struct{ stderr io.Writer }
@@ -92,6 +93,7 @@ func (c *agentCommand) Run(args []string) int {
 	if err != nil {
 		return report(stderr, err)
 	}
+	client.Floating = netif.Floating
 	services, err := flags.ConnectBeside(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err != nil {
 		return report(stderr, err)

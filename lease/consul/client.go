@@ -38,6 +38,9 @@ var errNoConsul = errors.New("the response is not from Consul")
 type Client struct {
 	// Failures counts the requests that have failed. A Client from New counts none.
 	Failures *Failures
+	// Floating reports whether an address of this host is a virtual IP. An agent behind one counts as remote, because the next
+	// request may reach another host. It may be nil. Set it before the first request.
+	Floating func(netip.Addr) bool
 
 	api    *api.Client
 	writer *writer
@@ -105,7 +108,7 @@ func (c *Client) Agent(ctx context.Context) (Agent, error) {
 		DebugConfig debugConfig
 	}
 	var remote string
-	_, err := c.api.Raw().Query("/v1/agent/self", &self, query(traceRemote(ctx, &remote)))
+	_, err := c.api.Raw().Query("/v1/agent/self", &self, query(c.traceRemote(ctx, &remote)))
 	if err == nil && self.Config.NodeName == "" {
 		err = errNoConsul
 	}

@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -360,18 +361,28 @@ func writeCertificate(t *testing.T, cert, key, name string) {
 
 func TestOnThisHost(t *testing.T) {
 	tcp := func(ip string) net.Addr { return &net.TCPAddr{IP: net.ParseIP(ip)} }
+	hostAddrs := func() (addrs []net.Addr, _ error) {
+		for _, ip := range []string{"10.77.0.11", "10.77.0.21", "10.77.0.100"} {
+			addrs = append(addrs, &net.IPNet{IP: net.ParseIP(ip), Mask: net.CIDRMask(24, 32)})
+		}
+		return addrs, nil
+	}
+	c := &Client{Floating: func(addr netip.Addr) bool { return addr == netip.MustParseAddr("10.77.0.100") }}
 	for name, test := range map[string]struct {
 		local, remote net.Addr
 		want          bool
 	}{
-		"loopback":         {tcp("127.0.0.1"), tcp("127.0.0.1"), true},
-		"IPv6 loopback":    {tcp("::1"), tcp("::1"), true},
-		"another loopback": {tcp("127.0.0.1"), tcp("127.0.0.53"), true},
-		"own address":      {tcp("10.77.0.11"), tcp("10.77.0.11"), true},
-		"another host":     {tcp("10.77.0.11"), tcp("10.77.0.12"), false},
-		"unix socket":      {&net.UnixAddr{}, &net.UnixAddr{Name: "/run/consul.sock"}, true},
+		"loopback":                 {tcp("127.0.0.1"), tcp("127.0.0.1"), true},
+		"IPv6 loopback":            {tcp("::1"), tcp("::1"), true},
+		"another loopback":         {tcp("127.0.0.1"), tcp("127.0.0.53"), true},
+		"own address":              {tcp("10.77.0.11"), tcp("10.77.0.11"), true},
+		"a secondary address":      {tcp("10.77.0.11"), tcp("10.77.0.21"), true},
+		"a virtual IP":             {tcp("10.77.0.100"), tcp("10.77.0.100"), false},
+		"a virtual IP in a subnet": {tcp("10.77.0.11"), tcp("10.77.0.100"), false},
+		"another host":             {tcp("10.77.0.11"), tcp("10.77.0.12"), false},
+		"unix socket":              {&net.UnixAddr{}, &net.UnixAddr{Name: "/run/consul.sock"}, true},
 	} {
-		assert.Equal(t, test.want, onThisHost(fakeConn{local: test.local, remote: test.remote}), name)
+		assert.Equal(t, test.want, c.onThisHost(fakeConn{local: test.local, remote: test.remote}, hostAddrs), name)
 	}
 }
 

@@ -5,13 +5,14 @@ import (
 	"net"
 	"net/http/httptrace"
 	"net/netip"
+	"slices"
 	"time"
 )
 
 // Settings are those of an agent that matter to floating addresses. One that it does not report is zero.
 type Settings struct {
 	Version string
-	// Remote is the agent's address if it is on another host, and otherwise empty.
+	// Remote is the agent's address if that is another host's or [Client.Floating], and otherwise empty.
 	Remote string
 	// Bind is its bind_addr, and Advertise the address that it was given or has chosen.
 	Bind, Advertise netip.Addr
@@ -49,21 +50,30 @@ func (d debugConfig) duration(key string) time.Duration {
 func (c *Client) KnownAgent() (*Agent, <-chan struct{}) { return c.agent.Get() }
 
 // traceRemote returns a context whose request sets remote to its peer's address, if that is on another host.
-func traceRemote(ctx context.Context, remote *string) context.Context {
+func (c *Client) traceRemote(ctx context.Context, remote *string) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
-		if !onThisHost(got.Conn) {
+		if !c.onThisHost(got.Conn, net.InterfaceAddrs) {
 			*remote = got.Conn.RemoteAddr().String()
 		}
 	}})
 }
 
-// onThisHost reports whether conn has not left the host: a connection to one of
-// the host's own addresses comes from the same address.
-func onThisHost(conn net.Conn) bool {
+// onThisHost reports whether conn leads to an address that stays on this host. A connection to the host's own address comes from
+// that same address, except to a secondary one. So only that case needs hostAddrs, which lists the host's addresses.
+func (c *Client) onThisHost(conn net.Conn, hostAddrs func() ([]net.Addr, error)) bool {
 	remote, ok := conn.RemoteAddr().(*net.TCPAddr)
-	if !ok {
-		return true // a unix socket
+	if !ok || remote.IP.IsLoopback() { // a unix socket has no TCP address
+		return true
 	}
-	local, ok := conn.LocalAddr().(*net.TCPAddr)
-	return remote.IP.IsLoopback() || ok && remote.IP.Equal(local.IP)
+	if c.Floating != nil && c.Floating(remote.AddrPort().Addr().Unmap().WithZone("")) {
+		return false
+	}
+	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok && remote.IP.Equal(local.IP) {
+		return true
+	}
+	own, _ := hostAddrs() // without them, the agent counts as remote, which is the safe side
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
+		subnet, ok := a.(*net.IPNet)
+		return ok && subnet.IP.Equal(remote.IP)
+	})
 }

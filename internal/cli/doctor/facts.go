@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/netif"
 )
 
 // Facts are all that the checks know.
@@ -107,6 +108,7 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task,
 	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err == nil {
 		defer client.Close()
+		client.Floating = netif.Floating
 		f.readConsul(ctx, client)
 	} else {
 		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
