@@ -41,7 +41,7 @@ func testDoctorHealthy(s *scene.Scene) {
 	index := s.Store.Index(s.VIP)
 	all := s.CLI.Doctor(h1)
 	s.Empty(scene.WithStatus(all, "problem"), "beside the owner")
-	s.Empty(scene.WithStatus(all, "skipped"))
+	s.Equal([]scene.Finding{s.CLI.Found(all, "conflicts", "skipped")}, scene.WithStatus(all, "skipped"), "only a standby probes")
 	inferred := s.CLI.Findings(h2, lab.Command{Args: []string{s.ConsulVIP, "doctor", "-json"}, Env: []string{"CONSUL_VIP_CONSUL_PREFIX=" + s.Name}})
 	s.Contains(s.CLI.Found(inferred, "interfaces", "ok").Found, s.VIP.String())
 	s.Equal(index, s.Store.Index(s.VIP), "the lock")

@@ -43,9 +43,9 @@ func (c *doctorCommand) Help() string {
   It fails if this host's agent cannot use Consul, is not a member, or keeps
   exiting under systemd or Nomad, and it quotes the agent's reason.
 
-  On an owner it probes for the addresses that the host serves, and fails if a
-  machine that is no member answers. The agent hears that answer too, and acts as
-  on_conflict says: by default it gives the address up.
+  On a standby it probes for the IPv4 addresses that other members serve, and fails
+  if another machine answers too. If that machine broadcasts its answer, the owner
+  hears it, and acts as on_conflict says: by default it gives the address up.
 
   Without -config it reads /etc/consul-vip. If there is no configuration, it
   assumes the defaults and the addresses of this host's running agent. Give it
@@ -72,7 +72,7 @@ func (c *doctorCommand) Help() string {
     - It tests "listeners" only on the owner, and "probes" only on a standby. It
       does not find a switch that answers for a dead host.
     - "conflicts" needs Consul, and skips addresses that are moving or have
-      bind = false. It has time for about 600 addresses, or 10 with max_arp_rate.
+      bind = false, and all with max_arp_rate. It has time for about 400.
     - It pings at most 16 members on a link, the owners first.
     - "udp" skips ports from 32768 on, and "consul-rpc" sees only the version of
       the local Consul agent.

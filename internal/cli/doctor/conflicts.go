@@ -22,24 +22,33 @@ const (
 	// An address gets a second probe, in case a frame is lost. A machine has answerWindow to answer each.
 	conflictProbes = 2
 	answerWindow   = 100 * time.Millisecond
-	// Within conflictsTimeout doctor probes for about 600 addresses, or for 10 under max_arp_rate.
+	// Within conflictsTimeout doctor probes for about 400 addresses.
 	probedAtOnce     = 16
 	conflictsTimeout = 8 * time.Second
 )
 
-var errNoTime = errors.New("no time is left; use consul-vip probe")
+// The reasons why doctor does not know who answers for an address.
+var (
+	errNoTime   = errors.New("no time is left; use consul-vip probe")
+	errNoAnswer = errors.New("not even the owner answers the probes")
+	errIPv6     = errors.New("with IPv6 the owner would hear the answers, and might give the address up")
+	errARPRate  = errors.New("max_arp_rate leaves no room for the probes")
+	errNoKeys   = errors.New("the members are unknown")
+	errOnOwner  = errors.New("this host has the address; run doctor on a standby")
+	errNoOwner  = errors.New("no member serves the address now")
+)
 
-// Owned is an address that this host serves, with the other machines that answer for it.
-type Owned struct {
+// Claimed is an address with the other machines that answer for it.
+type Claimed struct {
 	Addr    netip.Addr
-	Answers []announcer.Answer
-	Err     error // why Answers are unknown
+	Answers []announcer.Answer // only the direct ones
+	Err     error              // why Answers are unknown
 }
 
 // String returns the address.
-func (o Owned) String() string { return o.Addr.String() }
+func (c Claimed) String() string { return c.Addr.String() }
 
-// readConflicts probes for the addresses that this host serves. The agent only listens for conflicts, so it misses a machine
+// readConflicts probes for the addresses that other members serve. The agent only listens for conflicts, so it misses a machine
 // that has the address but announces nothing, as after a stall.
 func (f *Facts) readConflicts(ctx context.Context) error {
 	host, err := netif.Open(netif.AgentTag, hclog.NewNullLogger())
@@ -50,77 +59,98 @@ func (f *Facts) readConflicts(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, conflictsTimeout, errNoTime)
 	defer cancel()
 	for _, l := range f.Links {
-		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-			if owned := f.ownedOn(l, family); len(owned) > 0 {
-				f.Owned = append(f.Owned, f.probeAll(ctx, l, host.Own, owned)...)
+		var wanted []Claimed
+		for _, v := range l.VIPs {
+			if err := f.whyNotProbed(l, v.Addr()); err != nil {
+				f.Claimed = append(f.Claimed, Claimed{Addr: v.Addr(), Err: err})
+				continue
 			}
+			wanted = append(wanted, Claimed{Addr: v.Addr()})
+		}
+		if len(wanted) > 0 {
+			f.Claimed = append(f.Claimed, probeAll(ctx, l, host.Own, wanted)...)
 		}
 	}
 	return nil
 }
 
-// ownedOn returns the addresses that this host has bound on a link, and whose locks show no move in progress.
-func (f *Facts) ownedOn(l Link, family announcer.Family) (owned []Owned) {
-	if f.Keys == nil || f.Keys.Filtered || f.node() == "" {
-		return nil
+// whyNotProbed returns nil if doctor may probe for an address. The owner's agent must not hear the answers, because it would give
+// the address up, even to a machine that serves no client. An ARP reply goes to the asking host alone, but the answer to an IPv6
+// probe goes to all hosts (RFC 4861, 7.2.4). While no member serves, one may be about to bind.
+func (f *Facts) whyNotProbed(l Link, addr netip.Addr) error {
+	switch {
+	case !addr.Is4():
+		return errIPv6
+	case f.capped():
+		return errARPRate
+	case f.Keys == nil || f.Keys.Filtered || f.node() == "":
+		return errNoKeys
+	case slices.Contains(l.Bound, addr) || f.Keys.ServedBy(addr.String()) == f.node():
+		return errOnOwner
+	case f.Keys.ServedBy(addr.String()) == "":
+		return errNoOwner
 	}
-	for _, addr := range l.Bound {
-		if announcer.Of(addr) == family && !slices.Contains(l.Foreign, addr) && f.Keys.ServedBy(addr.String()) == f.node() {
-			owned = append(owned, Owned{Addr: addr})
-		}
-	}
-	return owned
+	return nil
 }
 
-// probeAll fills in the results of addresses of one family. isOwn recognizes the answers of this host's other interfaces.
-func (f *Facts) probeAll(ctx context.Context, l Link, isOwn func(net.HardwareAddr) (bool, error), owned []Owned) []Owned {
-	// With Options.Source the wire would also ask as a client does. A proxy may answer that, and the agent would yield to it.
-	wire, closeWire, err := openWire(ctx, l, announcer.Of(owned[0].Addr), announcer.Options{Own: isOwn})
+// probeAll fills in the results of IPv4 addresses. isOwn recognizes the answers of this host's other interfaces.
+func probeAll(ctx context.Context, l Link, isOwn func(net.HardwareAddr) (bool, error), wanted []Claimed) []Claimed {
+	// With Options.Source the wire would also ask as a client does, and a proxy may answer that.
+	wire, closeWire, err := openWire(ctx, l, announcer.IPv4, announcer.Options{Own: isOwn})
 	if err != nil {
-		for i := range owned {
-			owned[i].Err = err
+		for i := range wanted {
+			wanted[i].Err = err
 		}
-		return owned
+		return wanted
 	}
 	defer closeWire()
-	atOnce, window := probedAtOnce, answerWindow
-	if f.capped() {
-		atOnce, window = 1, answerWindow+cappedProbePause
-	}
 	var probing errgroup.Group
-	probing.SetLimit(atOnce)
-	for i := range owned {
+	probing.SetLimit(probedAtOnce)
+	for i, c := range wanted {
 		probing.Go(func() error {
-			o := &owned[i]
-			o.Answers, o.Err = wire.WhoHas(ctx, announcer.Query{Addr: o.Addr, Tries: conflictProbes, Window: window})
+			answers, err := wire.WhoHas(ctx, announcer.Query{Addr: c.Addr, Tries: conflictProbes, Window: answerWindow})
+			wanted[i] = claimedBy(c.Addr, answers, err)
 			return nil
 		})
 	}
 	_ = probing.Wait() // none fails
-	return owned
+	return wanted
 }
 
-// conflicts finds a second owner of this host's addresses.
+// claimedBy returns what the probes for an address show. A switch may answer a broadcast in the name of a machine that no longer
+// has the address, so only direct answers count.
+func claimedBy(addr netip.Addr, answers []announcer.Answer, err error) Claimed {
+	direct := filter(answers, func(a announcer.Answer) bool { return a.Direct })
+	if err == nil && len(direct) == 0 {
+		err = errNoAnswer
+	}
+	return Claimed{addr, direct, err}
+}
+
+// conflicts finds a second owner of the addresses that other members serve.
 func conflicts(f *Facts) (findings []Finding) {
-	byRival := map[string][]Owned{}
-	for _, o := range f.Owned {
-		for _, answer := range o.Answers {
-			if who := f.rival(o.Addr, answer.MAC); who != "" {
-				byRival[who] = append(byRival[who], o)
+	byRival, byReason := map[string][]Claimed{}, map[string][]Claimed{}
+	for _, c := range f.Claimed {
+		if c.Err != nil {
+			byReason[c.Err.Error()] = append(byReason[c.Err.Error()], c)
+		}
+		for _, answer := range c.Answers {
+			if who := f.rival(c.Addr, answer.MAC); who != "" {
+				byRival[who] = append(byRival[who], c)
 			}
 		}
 	}
 	for _, who := range slices.Sorted(maps.Keys(byRival)) {
 		findings = append(findings, Finding{
-			Status: Problem, Found: fmt.Sprintf("%s also answers for %s, which this host serves", who, list(byRival[who])),
-			Cost: "clients reach either machine; the agent has heard this answer too, and acts as on_conflict says", Fix: evict,
+			Status: Problem, Found: fmt.Sprintf("%s also answers for %s, which a member serves", who, list(byRival[who])),
+			Cost: "clients may reach either machine, and the owner acts as on_conflict says when it hears the other one", Fix: evict,
 		})
 	}
-	if probed := filter(f.Owned, func(o Owned) bool { return o.Err == nil }); len(probed) > 0 {
+	if probed := filter(f.Claimed, func(c Claimed) bool { return c.Err == nil }); len(probed) > 0 {
 		findings = orOK(findings, "no foreign machine answers for %s", list(probed))
 	}
-	if rest := filter(f.Owned, func(o Owned) bool { return o.Err != nil }); len(rest) > 0 {
-		findings = append(findings, skipped("could not probe for %s: %v", list(rest), rest[0].Err)...)
+	for _, why := range slices.Sorted(maps.Keys(byReason)) {
+		findings = append(findings, skipped("cannot tell who answers for %s: %s", list(byReason[why]), why)...)
 	}
 	return findings
 }

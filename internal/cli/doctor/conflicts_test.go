@@ -18,40 +18,63 @@ func TestConflicts(t *testing.T) {
 			beside := member(3)
 			beside.Ineligible = map[string][]string{new(netif.ForeignError).Error(): {vip4}}
 			f.join(member(1, vip4), member(2, vip4), beside)
-			f.Owned = []Owned{{Addr: ip(vip4)}}
+			f.Claimed = []Claimed{{Addr: ip(vip4)}}
 			for _, h := range hosts {
-				f.Owned[0].Answers = append(f.Owned[0].Answers, announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, h}})
+				f.Claimed[0].Answers = append(f.Claimed[0].Answers, announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, h}})
 			}
 		}
 	}
 	expect(t, "conflicts", map[string]situation{
-		"nobody":             {answeredBy(), OK, vip4},
-		"the next owner":     {answeredBy(2), OK, vip4},
+		"the owner":          {answeredBy(2), OK, vip4},
 		"no member":          {answeredBy(2, 9), Problem, "MAC 02:00:00:00:00:09 also answers for " + vip4},
 		"a member's program": {answeredBy(3), Problem, "another program on h3"},
-		"too many":           {func(f *Facts) { f.Owned = []Owned{{Addr: ip(vip4), Err: errNoTime}} }, Skipped, "consul-vip probe"},
+		"too many":           {func(f *Facts) { f.Claimed = []Claimed{{Addr: ip(vip4), Err: errNoTime}} }, Skipped, "consul-vip probe"},
 	})
 }
 
-func TestOnlyASettledOwnerProbes(t *testing.T) {
+func TestConflictsNamesEachReason(t *testing.T) {
+	f := healthy()
+	f.Claimed = []Claimed{{Addr: ip(vip4), Err: errOnOwner}, {Addr: ip(vip6), Err: errIPv6}}
+	assert.Equal(t, []Finding{
+		{Status: Skipped, Found: "cannot tell who answers for " + vip4 + ": " + errOnOwner.Error()},
+		{Status: Skipped, Found: "cannot tell who answers for " + vip6 + ": " + errIPv6.Error()},
+	}, conflicts(f))
+}
+
+func TestOnlyDirectAnswersCount(t *testing.T) {
+	owner := announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}, Direct: true}
+	bySwitch := announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 9}}
+	assert.Equal(t, Claimed{Addr: ip(vip4), Answers: []announcer.Answer{owner}}, claimedBy(ip(vip4), []announcer.Answer{bySwitch, owner}, nil))
+	assert.Equal(t, errNoAnswer, claimedBy(ip(vip4), []announcer.Answer{bySwitch}, nil).Err)
+	assert.Equal(t, errNoTime, claimedBy(ip(vip4), nil, errNoTime).Err)
+}
+
+func TestOnlyAStandbyProbes(t *testing.T) {
 	lock := func(state leasestate.RecordState, node, session string) func(*Facts) {
 		return func(f *Facts) {
-			f.Keys.Locks[vip4] = leasestate.Lock{Session: session, Record: leasestate.Record{State: state, Node: node, Session: session}}
+			for _, vip := range []string{vip4, vip6} {
+				f.Keys.Locks[vip] = leasestate.Lock{Session: session, Record: leasestate.Record{State: state, Node: node, Session: session}}
+			}
 		}
 	}
-	for name, change := range map[string]func(*Facts){
-		"not bound":       func(f *Facts) { f.Links[0].Bound = nil },
-		"another program": func(f *Facts) { f.Links[0].Foreign = f.Links[0].Bound },
-		"a handover":      lock(leasestate.RecordHandover, "h1", "s1"),
-		"another owner":   lock(leasestate.RecordHeld, "h2", "s2"),
-		"no Consul":       func(f *Facts) { f.Keys = nil },
-		"hidden members":  func(f *Facts) { f.Keys.Filtered = true },
+	for name, tt := range map[string]struct {
+		addr   string
+		change func(*Facts)
+		want   error
+	}{
+		"a standby":      {vip4, func(*Facts) {}, nil},
+		"IPv6":           {vip6, func(*Facts) {}, errIPv6},
+		"max_arp_rate":   {vip4, func(f *Facts) { f.Config.MaxARPRate = 15 }, errARPRate},
+		"the owner":      {vip4, lock(leasestate.RecordHeld, "h1", "s1"), errOnOwner},
+		"a stand-in":     {vip4, func(f *Facts) { f.Links[0].Bound = []netip.Addr{ip(vip4)} }, errOnOwner},
+		"a handover":     {vip4, lock(leasestate.RecordHandover, "h2", "s2"), errNoOwner},
+		"no owner":       {vip4, func(f *Facts) { clear(f.Keys.Locks) }, errNoOwner},
+		"no Consul":      {vip4, func(f *Facts) { f.Keys = nil }, errNoKeys},
+		"hidden members": {vip4, func(f *Facts) { f.Keys.Filtered = true }, errNoKeys},
 	} {
 		f := healthy()
-		f.Links[0].Bound = []netip.Addr{ip(vip4)}
-		lock(leasestate.RecordHeld, "h1", "s1")(f)
-		assert.Len(t, f.ownedOn(f.Links[0], announcer.IPv4), 1)
-		change(f)
-		assert.Empty(t, f.ownedOn(f.Links[0], announcer.IPv4), name)
+		lock(leasestate.RecordHeld, "h2", "s2")(f)
+		tt.change(f)
+		assert.Equal(t, tt.want, f.whyNotProbed(f.Links[0], ip(tt.addr)), name)
 	}
 }

@@ -1,5 +1,5 @@
 // Package doctor checks what consul-vip requires of a host and of Consul, and what floating addresses do to
-// the host's other programs. It changes nothing, but may run the service checks, and its probes may show the agent a conflict.
+// the host's other programs. It changes nothing, but may run the service checks, and sends probes.
 //
 // [Gather] reads the [Facts], and [Examine] applies the checks, which are pure. [Warn] logs the findings of
 // the same checks at the agent's start. Gather joins the goroutines that ping and probe other hosts, and those that run checks.

@@ -36,7 +36,7 @@ type Facts struct {
 	Sysctls      Sysctls
 	Pings        []Pinged
 	Probes       []Probed
-	Owned        []Owned
+	Claimed      []Claimed
 	Programs     []Program         // of the checks and hooks
 	Sandbox      *Sandbox          // nil if systemd does not run the agent
 	Results      []Result          // of the required checks
