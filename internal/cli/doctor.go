@@ -72,7 +72,8 @@ func (c *doctorCommand) Help() string {
     - It tests "listeners" only on the owner, and "probes" only on a standby. It
       does not find a switch that answers for a dead host.
     - "conflicts" needs Consul, and skips addresses that are moving or have
-      bind = false, and all with max_arp_rate. It has time for about 400.
+      bind = false, and all with max_arp_rate. It has time for about 400. It
+      takes a card of the owner that is up without an address for another machine.
     - It pings at most 16 members on a link, the owners first.
     - "udp" skips ports from 32768 on, and "consul-rpc" sees only the version of
       the local Consul agent.
