@@ -90,7 +90,7 @@ func (s *suspect) follow(ctx context.Context) error {
 	// Under max_arp_rate the first round may wait long for its frames. Ping now, while the owner may still have the address.
 	if !s.pinger.off && p.capped() {
 		s.awaitPingsEnd(ctx, time.Now().Add(2*steadyAfter))
-		s.pinger.stopped = false // pings that end before the first probe must not count as a false alarm
+		s.pinger.unanswered = false // pings that end before the first probe must not count as a false alarm
 	}
 	for ctx.Err() == nil {
 		if err := s.round(ctx); err != nil {

@@ -138,7 +138,7 @@ func (s *suspect) space(ctx context.Context, last time.Time) {
 	if s.rounds.hasAddress && s.neighbor != nil {
 		_, released = s.neighbor.released.Get()
 	}
-	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.hasAddress && !s.pinger.stopped {
+	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.hasAddress && !s.pinger.unanswered {
 		_ = sleepUntil(ctx, last.Add(s.ownedSpacing()), released)
 	}
 }

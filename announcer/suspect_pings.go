@@ -32,10 +32,10 @@ type pinger struct {
 	host Host
 	off  bool // the station is not pinged
 
-	seen    int64     // the count of answers when the last wait ended
-	stopped bool      // the last wait ended because answers were missing
-	steady  time.Time // the last false alarm, or the start of the first wait
-	last    time.Time // when an answer was seen last
+	seen       int64     // the count of answers when the last wait ended
+	unanswered bool      // the last wait ended because answers were missing
+	steady     time.Time // the last false alarm, or the start of the first wait
+	last       time.Time // when an answer was seen last
 
 	falseAlarms int // each doubles the number of missing answers that end a wait
 
@@ -93,14 +93,14 @@ func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarm
 // owned records that the owner has the address, according to ARP.
 func (g *pinger) owned(now time.Time) {
 	switch {
-	case g.stopped && g.last.Sub(g.steady) >= ownedPause:
+	case g.unanswered && g.last.Sub(g.steady) >= ownedPause:
 		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // pings had worked for long, so this is a chance loss: do not add it up
-	case g.stopped:
+	case g.unanswered:
 		g.falseAlarms, g.steady = g.falseAlarms+1, now
 	case g.steady.IsZero():
 		g.steady = now
 	}
-	g.stopped = false
+	g.unanswered = false
 }
 
 // A hint is what pings say about an owner that ARP finds without the address.
@@ -142,7 +142,7 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 	if g.dropped() {
 		return
 	}
-	for missing := 0; !g.stopped && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
+	for missing := 0; !g.unanswered && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
 		_ = sleep(ctx, p.pingLimit.Reserve().Delay())
 		seen, sent := g.count(), time.Now()
 		s.ping()
@@ -151,7 +151,7 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 		case g.count() == seen && !p.receiver.pingsIdle(): // the answer may wait unread
 		case g.count() == seen:
 			missing++
-			g.stopped = missing >= queued+queued/2+1<<g.falseAlarms
+			g.unanswered = missing >= queued+queued/2+1<<g.falseAlarms
 		default:
 			g.last = time.Now()
 			for i := 0; i <= missing && queued == 0; i++ { // on a congested link, missing answers are late rather than lost

@@ -184,7 +184,7 @@ func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.Hardwar
 // ask follows a probe with requests to the station and to a witness, until the station answers or the window ends.
 func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 	p, asked := s.proof, s.rounds.began
-	if s.rounds.hasAddress && !s.pinger.stopped && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
+	if s.rounds.hasAddress && !s.pinger.unanswered && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
 		return nil
 	}
 	var heard <-chan struct{}

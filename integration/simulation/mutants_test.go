@@ -79,7 +79,7 @@ var takeoverMutations = []mutation{
 	{
 		"a missing ping is a release",
 		"announcer/suspect_pings.go",
-		"\tg.seen = g.count()", "if g.stopped {\np.end(errFree)\n}",
+		"\tg.seen = g.count()", "if g.unanswered {\np.end(errFree)\n}",
 		"two hosts answer", "^(pings filtered.*|move|pause)$",
 	},
 	{

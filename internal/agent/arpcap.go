@@ -25,8 +25,8 @@ type arpCap struct {
 
 	// Owned by the loop.
 	counted map[string]time.Time // by node: until when it counts, or zero while it is in the keys
-	due     <-chan time.Time     // fires when follow has to be called, because a host counts no more
-	rotates bool                 // as it was logged last
+	due     <-chan time.Time     // fires when a host that has left stops counting, so that follow gives its share to the others
+	rotates bool                 // the hosts took turns to probe at the last follow, which warns only when that begins
 }
 
 func newARPCap(cfg *config.Config) *arpCap {

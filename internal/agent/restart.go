@@ -170,8 +170,10 @@ func (a *agent) finishRestart(failed error, exit func()) error {
 	if failed != nil {
 		return fmt.Errorf("%w: %w", errRestart, failed)
 	}
+	// If an address has arrived or left since the preparation, prepare again. That can also happen while endHistory waits
+	// for Consul, so look a second time.
 	if !a.restarting.outdated() {
-		a.endHistory() // that takes time too
+		a.endHistory()
 	}
 	if a.restarting.outdated() {
 		a.beginRestart(Restart{})

@@ -183,7 +183,7 @@ type standInSearch struct {
 	standIn  station // the member that has recently signalled that it serves, or zero
 	expected bool    // there is such a member, and it has not stopped
 	needed   int     // how many signals must go unanswered
-	queues   flush
+	flush    flush   // finds out when those signals have left this host
 }
 
 // newSearch plans a search. If a stand-in was heard recently, its port may be congested and its answers late. The search is then
@@ -192,11 +192,11 @@ func (c *Clearance) newSearch() standInSearch {
 	e, s := c.elector, standInSearch{began: time.Now(), needed: holderProbes}
 	s.standIn, s.expected = e.activeStandIn()
 	s.expected = s.expected && !c.hasStopped(s.standIn) // the elector may not have read "stopped" yet
-	s.queues = flush{elector: e, stations: e.witnesses()}
+	s.flush = flush{elector: e, stations: e.witnesses()}
 	if s.expected {
 		s.needed = standInProbes
 		if h := e.hostOf(s.standIn); h.Addr.IsValid() {
-			s.queues.stations = announcer.Witnesses{Others: []announcer.Host{h}}
+			s.flush.stations = announcer.Witnesses{Others: []announcer.Host{h}}
 		}
 	}
 	return s
@@ -209,10 +209,10 @@ func (s *standInSearch) listen(ctx context.Context, sent int) (enough bool) {
 		return false
 	}
 	if sent == s.needed {
-		s.queues.begin(ctx)
+		s.flush.begin(ctx)
 	}
 	time.Sleep(answerWindow)
-	return time.Since(s.queues.began) > flushTimeout || s.queues.done(ctx)
+	return time.Since(s.flush.began) > flushTimeout || s.flush.done(ctx)
 }
 
 // catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses on a busy host,
@@ -262,7 +262,7 @@ func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, s
 			c.messenger.noteClaim(c.Context, claim)
 			switch {
 			case served, claim.Indirect && !indirect, claim.Received.Before(since):
-			case c.isUnexpected(claim.MAC):
+			case c.showsStandIn(claim.MAC):
 				served = true
 			case c.blocks != nil && c.blocks(claim):
 				c.cancel()
@@ -286,9 +286,9 @@ func (c *Clearance) noteSignal(h announcer.ReceivedSignal) station {
 	return from
 }
 
-// isUnexpected reports whether a claim from a MAC shows a stand-in: a known one, or a member that the record does not list as a
+// showsStandIn reports whether a claim from a MAC shows a stand-in: a known one, or a member that the record does not list as a
 // previous owner. The takeover's proof deals with all other senders, and with another program on a member's host.
-func (c *Clearance) isUnexpected(mac net.HardwareAddr) bool {
+func (c *Clearance) showsStandIn(mac net.HardwareAddr) bool {
 	e := c.elector
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
 	if last, _ := e.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
