@@ -3,6 +3,7 @@ package platform
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -55,7 +56,9 @@ func TestRecipeHAProxy(t *testing.T) {
 	defer r.follows("guides/operating.md#Reboot a host")()
 	drained, _ := r.moves("a drain", web, r.byCommand("consul-vip drain"))
 	r.page.next("nomad node drain") // TestQuickStart runs it
-	r.runs("consul-vip undrain", drained)
+	_, undrain, _ := strings.Cut(r.page.next("nomad node eligibility"), " # only under Nomad\n")
+	r.Equal("consul-vip undrain\n", undrain)
+	r.does(drained, undrain)
 	r.allReady(p)
 
 	dead, _ := r.moves("a power cut", web, r.cutsPower)
