@@ -19,6 +19,7 @@ type consulVIP struct {
 	hostCheck string       // the content of the block; "": the default
 	ipv6      bool         // the addresses are IPv6 ones
 	onOutage  string       // "": the default
+	reset     bool         // reset_connections
 	check     serviceCheck // if the scenario has a service; zero: defaultCheck
 }
 
@@ -32,6 +33,8 @@ func (c consulVIP) name() string {
 		return "consul-vip IPv6"
 	case forIngress:
 		return "consul-vip 200ms"
+	case tutorial:
+		return "consul-vip tutorial"
 	case likeVRRP:
 		return "consul-vip with keepalived's check"
 	}
@@ -43,7 +46,8 @@ func (consulVIP) elects() bool      { return false }
 
 func (consulVIP) restartSignal() os.Signal { return syscall.SIGINT }
 
-func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
+// configuration returns the file of all hosts.
+func (c consulVIP) configuration(e *entry) []byte {
 	// The benchmark reads the log, so it is JSON.
 	text := []byte("log_json = true\n")
 	if c.hostCheck != "" {
@@ -57,6 +61,9 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	if c.onOutage != "" {
 		settings += fmt.Sprintf("\n  on_outage = %q\n", c.onOutage)
 	}
+	if c.reset {
+		settings += "\n  reset_connections = true\n"
+	}
 	var blocks []byte
 	for _, addr := range e.addrs {
 		blocks = fmt.Appendf(blocks, "vip %q {%s}\n", addr, settings)
@@ -64,8 +71,11 @@ func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
 	if e.scenario.group {
 		blocks = fmt.Appendf(nil, "group \"bench\" {\n%s}\n", blocks)
 	}
-	text = append(text, blocks...)
-	file, err := h.WriteFile("consul-vip.hcl", text)
+	return append(text, blocks...)
+}
+
+func (c consulVIP) command(e *entry, h *lab.Host, _ int) (lab.Command, error) {
+	file, err := h.WriteFile("consul-vip.hcl", c.configuration(e))
 	if err != nil {
 		return lab.Command{}, err
 	}

@@ -111,6 +111,7 @@ func run(ctx context.Context, o options) (err error) {
 type findings struct {
 	failures results
 	service  results
+	tutorial results
 	rest     scaleResults
 	packets  packetCosts
 	fleets   fleetResults
@@ -120,7 +121,7 @@ type findings struct {
 
 // failed counts the repetitions that could not be measured.
 func (f findings) failed() int {
-	return f.failures.failed() + f.service.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed
+	return f.failures.failed() + f.service.failed() + f.tutorial.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed
 }
 
 // measure measures all that the command line names. It goes on after an error.
@@ -133,6 +134,7 @@ func (b *bench) measure(ctx context.Context) findings {
 	return findings{
 		failures: b.measureFailures(ctx), // first, so that the limit spares the README's figures
 		service:  b.measureService(ctx),
+		tutorial: b.measureTutorial(ctx),
 		rest:     b.measureRest(ctx),
 		packets:  b.measurePackets(ctx),
 		fleets:   b.measureFleets(ctx),

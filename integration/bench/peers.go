@@ -36,6 +36,7 @@ var (
 	failingOver = consulVIP{onOutage: "failover"}
 	overIPv6    = consulVIP{ipv6: true}
 	forIngress  = consulVIP{check: ingressCheck}
+	tutorial    = consulVIP{check: ingressCheck, onOutage: "failover", reset: true} // examples/traefik.hcl
 	likeVRRP    = consulVIP{check: vrrpScript}
 
 	defaultVRRP = keepalived{advert: time.Second}
@@ -44,4 +45,4 @@ var (
 )
 
 // peers are all of them, in the order of the tables.
-var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, forIngress, likeVRRP, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}
+var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, forIngress, tutorial, likeVRRP, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}

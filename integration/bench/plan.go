@@ -72,7 +72,7 @@ func (o options) plan() (alone, slow []item) {
 func (o options) measured() map[peer]bool {
 	found := make(map[peer]bool)
 	alone, slow := o.plan()
-	for _, i := range slices.Concat(alone, slow, o.servicePlan()) {
+	for _, i := range slices.Concat(alone, slow, o.servicePlan(), o.tutorialPlan()) {
 		for _, p := range slices.Concat(i.trials...) {
 			found[p] = true
 		}

@@ -20,7 +20,7 @@ func only(expression string) options {
 func planned(o options) map[key]int {
 	runs := make(map[key]int)
 	alone, slow := o.plan()
-	for _, i := range slices.Concat(alone, slow, o.servicePlan()) {
+	for _, i := range slices.Concat(alone, slow, o.servicePlan(), o.tutorialPlan()) {
 		for _, p := range slices.Concat(i.trials...) {
 			runs[key{p.name(), i.scenario.name}]++
 		}

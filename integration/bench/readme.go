@@ -10,11 +10,11 @@ import (
 )
 
 // summaryHead begins the README's table. Its columns are summaryColumns.
-const summaryHead = "| failure | consul-vip | with `on_outage = \"failover\"` | keepalived, 1 s adverts | keepalived, 10 ms adverts |\n" +
+const summaryHead = "| failure | consul-vip | with [the tutorial's file](examples/traefik.hcl) | keepalived, 1 s adverts | keepalived, 10 ms adverts |\n" +
 	"| --- | --- | --- | --- | --- |\n"
 
 var (
-	summaryColumns = []peer{standard, failingOver, defaultVRRP, fastestVRRP}
+	summaryColumns = []peer{standard, tutorial, defaultVRRP, fastestVRRP}
 	summaryRows    = []string{serviceCrash, plannedStop, processKilled, powerLoss, busyPort, leaderLoss, lossInOutage}
 
 	// summaryTable matches the README's table.
@@ -79,7 +79,7 @@ func rounded(ms float64) string {
 
 // cellIn returns the page's cell of a failure and a peer.
 func cellIn(page, failure string, p peer) string {
-	for table := range strings.SplitSeq(failuresSection.in(page)+serviceSection.in(page), "\n\n") {
+	for table := range strings.SplitSeq(failuresSection.in(page)+serviceSection.in(page)+tutorialSection.in(page), "\n\n") {
 		rows := strings.Split(table, "\n")
 		for _, row := range rows {
 			cells := strings.Split(row, "|")

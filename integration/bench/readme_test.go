@@ -37,7 +37,9 @@ func TestRewriteReadme(t *testing.T) {
 		{"keepalived 1s", powerLoss}:          append(gaps(3600), result{err: errNotDone}),
 		{"consul-vip", carrierLoss}:           gaps(225),
 		{"consul-vip", lossInOutage}:          {{open: true}},
-		{"consul-vip failover", lossInOutage}: gaps(11000),
+		{"consul-vip failover", lossInOutage}: gaps(250),
+	}, tutorial: results{
+		{"consul-vip tutorial", lossInOutage}: gaps(11000),
 	}, service: results{
 		{"consul-vip", serviceCrash}:       gaps(1500),
 		{"consul-vip 200ms", serviceCrash}: gaps(500),

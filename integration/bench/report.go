@@ -8,8 +8,8 @@ import (
 
 // report returns the complete page in Markdown.
 func report(m machine, o options, found findings) string {
-	return intro + found.failures.section() + found.serviceSection() + found.hostSection() + found.fleets.section() +
-		found.scale.section() + found.pools.section() + labSection.heading() + labText + conditions(m, o)
+	return intro + found.failures.section() + found.serviceSection() + found.tutorialSection() + found.hostSection() +
+		found.fleets.section() + found.scale.section() + found.pools.section() + labSection.heading() + labText + conditions(m, o)
 }
 
 // hostSection returns the section on what an agent costs its host.

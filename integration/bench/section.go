@@ -16,6 +16,7 @@ type section struct {
 var (
 	failuresSection = section{"failures", "Failures"}
 	serviceSection  = section{"service", "When the service fails"}
+	tutorialSection = section{"tutorial", "The tutorial's file"}
 	hostSection     = section{"host", "Cost on a host"}
 	fleetSection    = section{"fleet", "Many hosts"}
 	scaleSection    = section{"scale", "Thousands of addresses"}
@@ -23,7 +24,7 @@ var (
 	labSection      = section{title: "The lab"}
 
 	// sections are those with figures, in the order of the page.
-	sections = []section{failuresSection, serviceSection, hostSection, fleetSection, scaleSection, poolSection}
+	sections = []section{failuresSection, serviceSection, tutorialSection, hostSection, fleetSection, scaleSection, poolSection}
 )
 
 // headingMark begins every section of the page.

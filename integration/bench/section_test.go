@@ -10,7 +10,7 @@ import (
 
 func TestSectionsLimitThePlan(t *testing.T) {
 	o := everything
-	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,service,host,fleet,scale,pool`)
+	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,service,tutorial,host,fleet,scale,pool`)
 	require.NoError(t, o.sections.Set("host"))
 	require.Empty(t, planned(o))
 	require.Empty(t, o.servicePlan())

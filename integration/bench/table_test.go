@@ -87,7 +87,7 @@ func TestDoubles(t *testing.T) {
 
 // allFindings fills every cell of the plan. The other programs always have two owners.
 func allFindings() findings {
-	found := findings{failures: results{}, pools: poolCosts{blocks: []float64{3, 1}, pool: []float64{4, 1}, waits: []time.Duration{time.Second}}}
+	found := findings{failures: results{}, tutorial: results{}, pools: poolCosts{blocks: []float64{3, 1}, pool: []float64{4, 1}, waits: []time.Duration{time.Second}}}
 	for k, n := range planned(everything) {
 		for i := range n {
 			d := time.Duration(i+1) * time.Second
@@ -95,7 +95,11 @@ func allFindings() findings {
 			if !strings.HasPrefix(k.peer, "consul-vip") {
 				r.double, r.leftOn, r.frames = d, "h1", nil
 			}
-			found.failures[k] = append(found.failures[k], r)
+			section := found.failures
+			if k.peer == tutorial.name() {
+				section = found.tutorial
+			}
+			section[k] = append(section[k], r)
 		}
 	}
 	found.service = results{}
