@@ -138,7 +138,7 @@ func TestNomadTraefik(t *testing.T) {
 	s.NoError(err)
 	s.operate("alloc", "stop", "-detach", a.ID)
 	last := s.moved(owner)
-	s.cannotTakeIt(owner, "check traefik: it is not registered with this host's Consul agent")
+	s.cannotTakeIt(owner, `check traefik: service "traefik" is not registered with this host's Consul agent`)
 
 	for _, h := range s.Servers {
 		s.sicken(h)

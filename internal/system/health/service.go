@@ -77,7 +77,7 @@ func (s *consulService) check(ctx context.Context) error {
 // such as a canary that is starting, does not count beside a healthy one.
 func (s *consulService) reason(instances []consul.ServiceInstance) (reason string) {
 	if len(instances) == 0 {
-		return consul.NotRegistered
+		return fmt.Sprintf("service %q is not registered with this host's Consul agent", s.name)
 	}
 	anyHealthy := slices.ContainsFunc(instances, func(i consul.ServiceInstance) bool { return i.Reason == "" })
 	for _, i := range instances {

@@ -48,7 +48,7 @@ func TestInstancesOfAService(t *testing.T) {
 		"a reload":                       {[]step{{instances{old}, long}, {nil, moment}, {instances{old}, long}, {nil, moment}, {instances{old}, long}}, []string{""}},
 		"a reload with a dead instance":  {[]step{{instances{oldDead}, long}, {instances{bareOld}, moment}, {instances{oldDead}, long}}, []string{"old is dead"}},
 		"a reload beside a canary":       {[]step{{instances{old, broken}, long}, {instances{broken}, moment}, {instances{old, broken}, long}}, []string{""}},
-		"it is deregistered":             {[]step{{instances{old}, long}, {nil, time.Second + 2*moment}}, []string{"", consul.NotRegistered}},
+		"it is deregistered":             {[]step{{instances{old}, long}, {nil, time.Second + 2*moment}}, []string{"", `service "web" is not registered with this host's Consul agent`}},
 		"its failing check is removed":   {[]step{{instances{oldDead}, long}, {instances{bareOld}, time.Second + 2*moment}}, []string{"old is dead", ""}},
 		"a canary starts":                {[]step{{instances{old}, long}, {instances{old, bare}, moment}, {instances{old, broken}, time.Hour}}, []string{""}},
 		"a canary was healthy":           {[]step{{instances{old, canary}, long}, {instances{old, broken}, long}}, []string{"", "new is dead"}},
