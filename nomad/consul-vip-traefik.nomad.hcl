@@ -19,7 +19,7 @@
 # Traefik listens on all addresses of the host, also on one that comes later, so
 # net.ipv4.ip_nonlocal_bind stays 0. It ignores all its arguments if /etc/traefik/traefik.yml exists.
 #
-# Give each application's task shutdown_delay = "5s", so that Traefik drops an instance before
+# Give each application's task shutdown_delay = "10s", so that Traefik drops an instance before
 # Nomad ends it.
 #
 # Each client needs both binaries and a Consul agent, at 127.0.0.1:8500. Its Nomad must run as
