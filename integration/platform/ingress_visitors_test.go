@@ -43,6 +43,7 @@ func measureVisitors(t *testing.T) {
 	s.page.blocks = nil // TestIngressTutorial follows the rest
 
 	tries(s.Scene, "a deployment", func() { s.deploys(len(s.systems)) })
+	tries(s.Scene, "a deployment with requests under way", func() { s.deploys(1) }) // it replaces the slow application
 	tries(s.Scene, "an update of Traefik", s.updatesTraefik)
 	tries(s.Scene, "a frozen Traefik", s.freezesTraefik)
 	for _, victim := range []struct {
