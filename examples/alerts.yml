@@ -226,27 +226,30 @@ groups:
       # The services behind the addresses, and the hooks.
 
       - alert: ConsulVIPNoHostFit
-        expr: max by (cluster, check) (consul_vip_check_fit) == 0
+        # A service in a crash loop passes its check now and then, which must not reset the alert.
+        expr: >-
+          group by (cluster, check) (consul_vip_check_fit)
+          unless on (cluster, check) (consul_vip_check_fit == 1 unless consul_vip_check_flapping == 1)
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "The service {{ $labels.check }} works on no host"
+          summary: 'The check "{{ $labels.check }}" fails or flaps on every host'
           description: >-
-            The check {{ $labels.check }} of {{ $labels.cluster }} fails on every host, so the
-            addresses that require it lead to a service that does not work, or to none. Repair the
-            service on one host; the addresses follow.
+            The check "{{ $labels.check }}" of {{ $labels.cluster }} passes steadily on no host, so the
+            addresses that require it lead to a service that is down or keeps failing, or to none.
+            Repair the service on one host; the addresses follow.
 
       - alert: ConsulVIPCheckUnfit
-        expr: consul_vip_check_fit == 0
+        expr: consul_vip_check_fit == 0 or consul_vip_check_flapping == 1
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "The service {{ $labels.check }} does not work on {{ $labels.instance }}"
+          summary: 'The check "{{ $labels.check }}" fails or flaps on {{ $labels.instance }}'
           description: >-
-            The check {{ $labels.check }} of {{ $labels.cluster }} fails on {{ $labels.instance }},
-            which therefore takes no address that requires it while another host can.
+            The check "{{ $labels.check }}" of {{ $labels.cluster }} fails or flaps on {{ $labels.instance }},
+            so hosts with a steady service go first for the addresses that require it.
             "consul-vip status -local" on that host shows the reason.
 
       - alert: ConsulVIPProbesDropped

@@ -309,6 +309,31 @@ tests:
         exp_samples:
           - {value: 1, labels: 'ALERTS{alertname="ConsulVIPNoHostFit", alertstate="firing", severity="critical", cluster="a", check="web"}'}
 
+  # The check passes at every third scrape. In cluster b, h2 has a steady service.
+  - name: a service in a crash loop
+    interval: 15s
+    input_series:
+      - {series: 'consul_vip_check_fit{cluster="a",instance="h1",check="web"}', values: &loop '1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1x20'}
+      - {series: 'consul_vip_check_flapping{cluster="a",instance="h1",check="web"}', values: &flapping '0 0 1x28 0x16'}
+      - {series: 'consul_vip_check_fit{cluster="a",instance="h2",check="web"}', values: *loop}
+      - {series: 'consul_vip_check_flapping{cluster="a",instance="h2",check="web"}', values: *flapping}
+      - {series: 'consul_vip_check_fit{cluster="b",instance="h1",check="web"}', values: *loop}
+      - {series: 'consul_vip_check_flapping{cluster="b",instance="h1",check="web"}', values: *flapping}
+      - {series: 'consul_vip_check_fit{cluster="b",instance="h2",check="web"}', values: '1x47'}
+      - {series: 'consul_vip_check_flapping{cluster="b",instance="h2",check="web"}', values: '0x47'}
+    promql_expr_test:
+      # Each alert fires at every evaluation of two minutes.
+      - expr: sum by (alertname, cluster, instance) (count_over_time(ALERTS{alertname=~"ConsulVIP(NoHostFit|CheckUnfit)", alertstate="firing"}[2m])) == bool 8
+        eval_time: 7m20s
+        exp_samples:
+          - {value: 1, labels: '{alertname="ConsulVIPNoHostFit", cluster="a"}'}
+          - {value: 1, labels: '{alertname="ConsulVIPCheckUnfit", cluster="a", instance="h1"}'}
+          - {value: 1, labels: '{alertname="ConsulVIPCheckUnfit", cluster="a", instance="h2"}'}
+          - {value: 1, labels: '{alertname="ConsulVIPCheckUnfit", cluster="b", instance="h1"}'}
+      - expr: ALERTS{alertname=~"ConsulVIP(NoHostFit|CheckUnfit)"}
+        eval_time: 8m
+        exp_samples: []
+
   - name: one group is apart for a moment, another one for good
     interval: 15s
     input_series:

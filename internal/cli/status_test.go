@@ -106,6 +106,17 @@ func TestStatusTable(t *testing.T) {
 }
 
 // The environment that configures an agent also tells the commands where to look. Flags win.
+func TestStatusTellsTheResultAndTheFlapping(t *testing.T) {
+	s := serveKV(t,
+		pair{"web/.members/h1", []byte(`{"node":"h1","vips":{"10.0.0.1":1101},"flapping":["10.0.0.1"]}`), "s1"},
+		pair{"web/.members/h2", []byte(`{"node":"h2","vips":{"10.0.0.1":3103},"flapping":["10.0.0.1"],"unfit":{"check web: no disk":["10.0.0.1"]}}`), "s3"},
+		pair{"web/10.0.0.1/.lock", []byte(`{"state":"held","node":"h1","session":"s1"}`), "s1"},
+	)
+	var stdout, stderr bytes.Buffer
+	require.Zero(t, run([]string{"status", "-prefix=web", "-http-addr=" + s.URL}, &stdout, &stderr))
+	assert.Regexp(t, `h1:100\(flapping\) h2:100\(not fit\)\(flapping\) +h2 is not fit: check web: no disk`, stdout.String())
+}
+
 func TestStatusByEnvironment(t *testing.T) {
 	s := serveKV(t, pair{"web/10.0.0.1/.lock", []byte(`{"state":"held","node":"h1","session":"s1"}`), "s1"})
 	t.Setenv("CONSUL_VIP_CONSUL_PREFIX", "/web/")

@@ -154,6 +154,7 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 	lacksC := member("h2", map[string]int{"a": 2, "b": 2})
 	tries := keys{"c/.lock": `{"state":"held","node":"h1","session":"s-h1","before":[{}],"moved":{"from":"h2"}}@s-h1`}
 	onlyC := merged(member("h3", map[string]int{"c": 3}), holding("h3", "", "c"))
+	flaps := keys{".members/h2": `{"vips":{"a":1003,"b":1003,"c":1003},"flapping":["a","b","c"],"groups":{"web":["a","b","c"]}}@s-h2`}
 	for name, test := range map[string]struct {
 		keys    keys // in addition to b on h2
 		preempt time.Duration
@@ -175,6 +176,7 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 		"nobody is to serve the other": {merged(lacksC, keys{"c/pin": "-"}), 0, "h1", ErrPartial, gatherDelay},
 		"one was stolen":               {merged(member("h2", abc(2+lastRank)), holding("h2", "", "a"), holding("h3", "h2", "c")), 0, "h3", ErrApart, 0},
 		"penalized, but together":      {keys: member("h2", abc(2+lastRank)), preempt: preempt},
+		"flapping, and the rest comes": {merged(flaps, holding("h3", "h2", "a", "c")), 0, "h3", ErrApart, gatherDelay},
 		"not fit":                      {member("h2", abc(2+unfitRank)), 0, "h1", ErrUnfit, 0},
 		"another lock is pinned":       {keys{"c/pin": "h3"}, 0, "h3", ErrPinned, 0},
 		"another lock is to go":        {merged(holding("h2", "", "a"), keys{"a/release": "h2"}), 0, "h1", ErrRequested, 0},

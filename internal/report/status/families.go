@@ -42,6 +42,12 @@ var families = []family{
 				add(number(c.Fit), c.Name)
 			}
 		}},
+	{"check_flapping", gauge, []string{"check"}, "1 while the result of the check changes too often on this host, else 0.",
+		func(s *Snapshot, add adder) {
+			for _, c := range s.Checks {
+				add(number(c.Flapping), c.Name)
+			}
+		}},
 	{"config_last_reload_successful", gauge, nil, "1 unless the latest change of the configuration was refused, then 0 until one is taken up.",
 		func(s *Snapshot, add adder) { add(number(s.ReloadFailed == "")) }},
 	{"config_reloads_total", counter, []string{"result"}, "Reloads of the configuration, by result: success or failure.",

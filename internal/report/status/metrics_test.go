@@ -35,7 +35,7 @@ func (a *agent) Ready(context.Context) error { return a.ready }
 func withVIPs(n int) *agent {
 	a := &agent{snapshot: Snapshot{
 		Hold: 28500 * time.Millisecond, Keys: fixture.OwnedBy(fixture.OwnerHost, "s2", 5), ReloadFailed: "no",
-		Checks: []Check{{Name: "db"}, {Name: "web", Fit: true}},
+		Checks: []Check{{Name: "db"}, {Name: "web", Fit: true, Flapping: true}},
 		Groups: []Group{{Name: "web", Addresses: []string{"10.77.0.1"}}},
 		Counters: Counters{
 			HostCheckMisses: map[string]uint64{"h2": 7},
@@ -81,6 +81,9 @@ func TestMetrics(t *testing.T) {
 		`consul_vip_hold_seconds 28.5`,
 		`consul_vip_members 2`,
 		`consul_vip_check_fit{check="db"} 0`,
+		`consul_vip_check_fit{check="web"} 1`,
+		`consul_vip_check_flapping{check="db"} 0`,
+		`consul_vip_check_flapping{check="web"} 1`,
 		`consul_vip_hook_runs_total{hook="notify",result="failure"} 1`,
 		`consul_vip_config_last_reload_successful 0`,
 		`consul_vip_frames_total{verdict="probe"} 100`,
