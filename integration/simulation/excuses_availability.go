@@ -158,7 +158,7 @@ func (s situation) returnsToHolder() (returns bool) {
 
 func (s situation) backOffEnds() bool {
 	return slices.ContainsFunc(s.groupOf(s.addr), func(addr netip.Addr) bool {
-		return s.from.backsOff(addr) || (s.anyBacksOff(addr) && !s.couldServe(s.from, addr))
+		return s.from.couldNotSend(addr) || (s.anyBacksOff(addr) && !s.couldServe(s.from, addr))
 	})
 }
 

@@ -63,17 +63,6 @@ func (s script) otherThan(h *host) *host {
 	return s.hostsWhere(func(o *host) bool { return o != h })[0]
 }
 
-// flap makes a host's check flap.
-func (s script) flap(h *host) {
-	for range 4 {
-		s.judge.then(fault{}, availability.FailedCheck, h)
-		revive := h.killService(web.Service)
-		time.Sleep(2 * sec)
-		revive()
-		time.Sleep(2 * sec)
-	}
-}
-
 // cheapConfig has a slow host check, which saves most frames. Its first address requires a service.
 func cheapConfig(addrs int) config.Config {
 	cfg := plainConfig(addrs)
@@ -84,13 +73,13 @@ func cheapConfig(addrs int) config.Config {
 	return cfg
 }
 
-// TestBackOffCoversNoOtherAddress takes an address down behind the judge's back, while a check flaps that it does not require.
+// TestBackOffCoversNoOtherAddress takes an address down behind the judge's back, while a host backs off from another one.
 func TestBackOffCoversNoOtherAddress(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		s := newScript(t, seed, cheapConfig(2), 3)
 		violations := s.judged(func() {
-			s.flap(s.otherThan(s.owner()))
-			s.awaitQuiet()
+			standby := s.otherThan(s.owner())
+			s.locked(func() { standby.kernel.refused[s.addr] = s.log.elapsed() })
 			assert.True(t, s.anyBacksOff(s.addr))
 			defer linkDown(s.cluster, s.on(s.ownerOf(s.addrs[1])))()
 			time.Sleep(sec)

@@ -64,7 +64,7 @@ var failures = []failure{
 	{availability.Handover, forLong(terminate)},
 	{availability.DeadProcess, forLong(kill)},
 	{availability.DeadProcess, pause},
-	{availability.FailedCheck, func(c *cluster, f fault) func() { return c.at(f).killService(web.Service) }},
+	{availability.FailedCheck, webDies},
 }
 
 // outageAndFailures lets one owner after the other fail during an outage of any age. Each returns during the outage or

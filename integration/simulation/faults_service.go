@@ -1,9 +1,9 @@
 package simulation
 
 import (
+	"cmp"
 	"time"
 
-	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
@@ -52,9 +52,14 @@ func serviceDies(c *cluster, f fault) func() {
 // serviceHiccups makes a service not fit for less time than its check bears.
 func serviceHiccups(c *cluster, f fault) func() { return c.at(f).killService(store.Service) }
 
-// servicesFlap has one host after the other be the only one whose service is fit. Their
-// addresses follow only until every host counts as flapping.
+// servicesFlap makes checks flap in one of three ways.
 func servicesFlap(c *cluster, f fault) func() {
+	return pick(f.rand(), servicesTakeTurns, restartsAndCrash, ownerCrashLoops)(c, f)
+}
+
+// servicesTakeTurns has one host after the other be the only one whose service is fit. Their addresses follow each
+// change, by one move.
+func servicesTakeTurns(c *cluster, f fault) func() {
 	const turns = 8
 	before := c.moves()
 	for i := range turns * len(c.hosts) {
@@ -70,16 +75,45 @@ func servicesFlap(c *cluster, f fault) func() {
 			f()
 		}
 	}
-	most := (turns/2 + 1) * len(c.hosts)
 	moves := c.moves()
-	for _, v := range c.base.VIPs {
-		limit := most
-		if v.Service != "" || v.WhenNoneFit == config.NoneFitRelease { // these follow each change, by one move
-			limit = (turns + 1) * len(c.hosts)
-		}
-		if n := moves[v.Addr()] - before[v.Addr()]; n > limit && c.theme == followedFaults {
-			c.violate("%s moved %d times because services flap", v.Addr(), n)
+	for _, addr := range c.addrs {
+		if n := moves[addr] - before[addr]; n > (turns+1)*len(c.hosts) && c.theme == followedFaults {
+			c.violate("%s moved %d times because services flap", addr, n)
 		}
 	}
 	return nil
+}
+
+// restartsAndCrash restarts a service on all hosts until its checks flap, and then lets it die on an owner.
+func restartsAndCrash(c *cluster, f fault) func() {
+	c.crashLoop(f, loopCrashes, c.hosts...)
+	owner := c.ownerOf(c.addrs[f.addr])
+	if owner == nil {
+		return nil
+	}
+	return c.failOwner(f, owner, failure{availability.FailedCheck, webDies})
+}
+
+// ownerCrashLoops lets the service of an owner, which may be the preferred host, die again and again.
+func ownerCrashLoops(c *cluster, f fault) func() {
+	c.crashLoop(f, loopCrashes+mostReturns+1, cmp.Or(c.ownerOf(c.addrs[f.addr]), c.at(f)))
+	return nil
+}
+
+func webDies(c *cluster, f fault) func() { return c.at(f).killService(web.Service) }
+
+// crashLoop lets a service of some hosts die several times. In between it works for longer than most preempt_delays.
+func (c *cluster) crashLoop(f fault, times int, hosts ...*host) {
+	for range times {
+		var revive []func()
+		for _, h := range hosts {
+			c.judge.then(f, availability.FailedCheck, h)
+			revive = append(revive, h.killService(web.Service))
+		}
+		time.Sleep(2500 * ms)
+		for _, f := range revive {
+			f()
+		}
+		time.Sleep(6 * sec)
+	}
 }

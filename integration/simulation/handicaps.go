@@ -88,17 +88,10 @@ func (h *host) witnessed() bool {
 		slices.ContainsFunc(h.cluster.hosts, func(o *host) bool { return o != h && !o.kernel.mute && n.hears(k, o.kernel) })
 }
 
-// flaps reports whether a flapping check may make the host unfit for an address.
-func (h *host) flaps(addr netip.Addr) bool {
-	h.cluster.mu.Lock()
-	defer h.cluster.mu.Unlock()
-	v, _ := h.vip(addr)
-	if v.Service != "" { // Consul's checks do not flap
-		_, v.Require = splitRequired(v)
-	}
-	return v.WhenNoneFit != config.NoneFitRelease && slices.ContainsFunc(h.config.Checks, func(c config.Check) bool {
-		return slices.Contains(v.Require, c.Name) && h.handicaps.services[c.Service].flaps
-	})
+// mayFlap reports whether the host may rank last for an address because of its checks. That excuses no time without a
+// service. Call it with the mutex held.
+func (h *host) mayFlap(addr netip.Addr) bool {
+	return slices.ContainsFunc(h.checkedServices(addr), func(name string) bool { return h.handicaps.services[name].flaps })
 }
 
 // couldNotSend reports whether the host's kernel has lately refused a frame for an address.
@@ -128,12 +121,9 @@ func (h *host) lackedWitness() bool {
 	return h.cluster.lately(h.handicaps.lonely, within)
 }
 
-// backsOff reports whether the host may wait before it serves an address again.
-func (h *host) backsOff(addr netip.Addr) bool { return h.flaps(addr) || h.couldNotSend(addr) }
-
-// anyBacksOff reports whether any host may do that.
+// anyBacksOff reports whether any host may wait before it serves an address again.
 func (c *cluster) anyBacksOff(addr netip.Addr) bool {
-	return slices.ContainsFunc(c.hosts, func(h *host) bool { return h.backsOff(addr) })
+	return slices.ContainsFunc(c.hosts, func(h *host) bool { return h.couldNotSend(addr) })
 }
 
 // allBackOff reports whether the members leave an address alone that another machine has really claimed. The lock's

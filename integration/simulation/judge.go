@@ -16,6 +16,7 @@ type judge struct {
 
 	mu      sync.Mutex // guards all following fields; taken before the cluster's
 	cases   map[netip.Addr]*judged
+	loops   crashLoops
 	hits    []*hit        // that may still have an effect
 	pending bool          // an address that can be served was down at the last look
 	led     time.Duration // when Consul was last seen with a leader
@@ -42,7 +43,7 @@ type judged struct {
 }
 
 func newJudge(c *cluster) *judge {
-	j := &judge{c: c, cases: map[netip.Addr]*judged{}, delay: delay{due: map[netip.Addr]time.Duration{}}}
+	j := &judge{c: c, loops: crashLoops{}, cases: map[netip.Addr]*judged{}, delay: delay{due: map[netip.Addr]time.Duration{}}}
 	for _, addr := range c.addrs {
 		j.cases[addr] = &judged{granted: map[*excuse]int{}, excused: map[int]bool{}}
 	}
@@ -173,6 +174,7 @@ func (j *judge) run(stop <-chan struct{}) {
 		j.noteLeader()
 		for _, h := range j.c.hosts {
 			h.followHandicaps()
+			j.loops.follow(h)
 		}
 		for _, addr := range j.c.addrs {
 			if err := j.look(addr, j.cases[addr]); err != nil {

@@ -50,6 +50,9 @@ func (j *judge) explainTransfers(addr netip.Addr) {
 		if !j.c.voluntary(addr, t) {
 			continue
 		}
+		if n := j.loops.countReturn(addr, s.from, s.to); n > mostReturns {
+			j.c.violate("%s has moved back %d times to %s, whose service is in a crash loop", addr, n, t.to)
+		}
 		if i := slices.IndexFunc(excuses, func(e *excuse) bool { return e.transfer != nil && !j.usedUp(addr, e) && e.transfer(s) }); i >= 0 {
 			j.grantTransfer(addr, excuses[i])
 		}

@@ -155,7 +155,7 @@ type right struct {
 // rightTo returns the right of an address's owner, or nil if it has no fit one.
 func (c *cluster) rightTo(addr netip.Addr) *right {
 	t, ok := c.ownershipOf(c.vipOf(addr))
-	if !ok || t.process == nil || !t.host.fitFor(addr) || t.host.backsOff(addr) {
+	if !ok || t.process == nil || !t.host.fitFor(addr) || t.host.couldNotSend(addr) {
 		return nil
 	}
 	if holder := c.holderOf(addr); holder != nil && holder != t.host {

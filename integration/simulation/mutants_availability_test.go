@@ -14,7 +14,7 @@ var availabilityMutations = []mutation{
 		"a check says that it flaps after one failure",
 		"internal/system/health/tally.go",
 		"flapThreshold = 6", "flapThreshold = 2",
-		"is down|has moved|says that it is fit|contends for", "^service dies$",
+		"says that it is flapping", "^service dies$",
 	},
 	{
 		"the watchdog counts a keeper's address as working",

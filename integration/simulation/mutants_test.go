@@ -155,10 +155,23 @@ var serviceMutations = []mutation{
 		"moved because of a short fault", "^(service hiccups|move|pause)$",
 	},
 	{
-		"a flapping service is fit whenever it answers",
+		"no check ever counts as flapping",
 		"internal/system/health/tally.go",
 		"t.flapping = true", "t.flapping = false",
-		"because services flap", "services flap|move|pause",
+		"whose service is in a crash loop", "^services flap$",
+	},
+	{
+		"a flapping check counts as failed, unless that takes the address down",
+		"internal/agent/servicecheck.go",
+		"r.Flapping = r.Flapping || state.Flapping",
+		"if state.Flapping && v.WhenNoneFit != config.NoneFitRelease {\nstate.Fit, state.Reason = false, \"it flaps\"\n}",
+		"is down .* after a failed check", "TestAddressLeavesADeadServiceWhileAllChecksFlap",
+	},
+	{
+		"an address with release ignores flapping",
+		"internal/agent/servicecheck.go",
+		"r.Flapping || state.Flapping", "r.Flapping || state.Flapping && v.WhenNoneFit != config.NoneFitRelease",
+		"whose service is in a crash loop", "TestPreemptWaitsForACrashLoop",
 	},
 	{
 		"only the first of several checks counts",
@@ -275,7 +288,7 @@ var reloadMutations = []mutation{
 	{
 		"a configuration that is refused is taken up in part",
 		"internal/agent/reload.go",
-		"	found, err := a.prepare(p)\n	if err != nil {\n		return err", "	found, err := a.prepare(p)\n	if err != nil {\n		for _, c := range p.changed {\n			a.slots[c.to.Addr()].vip.Change(c.to, nil, nil)\n		}\n		return err",
+		"	found, err := a.prepare(p)\n	if err != nil {\n		return err", "	found, err := a.prepare(p)\n	if err != nil {\n		for _, c := range p.changed {\n			a.slots[c.to.Addr()].vip.Change(c.to, a.fitness(&c.to))\n		}\n		return err",
 		"has priority", "reconfigured|refused|move|pause",
 	},
 	{

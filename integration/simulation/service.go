@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"net"
+	"net/netip"
 	"slices"
 	"syscall"
 
@@ -58,4 +59,18 @@ func (h *host) isFit(v config.VIP) bool {
 	return !slices.ContainsFunc(h.config.Checks, func(c config.Check) bool {
 		return slices.Contains(v.Require, c.Name) && h.failure(c.Service) != ""
 	})
+}
+
+// checkedServices returns the services that the host's own checks test for an address. Call it with the mutex held.
+func (h *host) checkedServices(addr netip.Addr) (services []string) {
+	v, _ := h.vip(addr)
+	if v.Service != "" { // Consul checks the service that has asked a pool
+		_, v.Require = splitRequired(v)
+	}
+	for _, c := range h.config.Checks {
+		if slices.Contains(v.Require, c.Name) {
+			services = append(services, c.Service)
+		}
+	}
+	return services
 }

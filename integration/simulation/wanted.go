@@ -82,6 +82,8 @@ func (c *cluster) wrongMember(h *host, m state.Member, excused func(netip.Addr) 
 			return fmt.Sprintf("%s has priority %d for %s, not %d", h.name, priority, name, wanted)
 		case m.IsUnfit(name) == fit && !excused(v.Addr()):
 			return fmt.Sprintf("%s says that it is fit for %s: %t", h.name, name, !fit)
+		case slices.Contains(m.Flapping, name) && !h.mayFlap(v.Addr()):
+			return fmt.Sprintf("%s says that it is flapping for %s", h.name, name)
 		}
 	}
 	for name := range m.VIPs {
