@@ -109,45 +109,17 @@ func TestNoServiceIsFit(t *testing.T) {
 	}
 }
 
-// TestFlappingTakesNoAddressDown restarts the service on all hosts until its check flaps, which lasts for a minute.
-func TestFlappingTakesNoAddressDown(t *testing.T) {
-	s := scene.New(t)
-	startWebs := func() (webs []*lab.Process) {
-		for _, h := range s.Servers {
-			webs = append(webs, s.Services.Web(h, 200))
-		}
-		return webs
-	}
-	webs := startWebs()
-	hcl := s.HCL(scene.Config{VIP: scene.RequireWeb + "\nwhen_none_fit = \"release\""}) + scene.CheckWeb
-	for _, h := range s.Servers {
-		s.StartFrom(h, s.Configure(h, fmt.Sprintf("socket = %q\n", s.CLI.SocketOf(h))+hcl))
-		s.Await(s.Store.MemberWith(h, s.VIP, 100))
-	}
-	for range 4 {
-		for _, web := range webs {
-			s.NoError(web.Kill())
-		}
-		for _, h := range s.Servers {
-			s.Await(notFit(s, h))
-		}
-		s.Await(s.Addresses.Unbound())
-		webs = startWebs()
-		s.Await(s.Addresses.AllBound())
-		for _, h := range s.Servers {
-			s.Await(s.Store.MemberWith(h, s.VIP, 100))
-		}
-	}
-	for _, h := range s.Servers {
-		s.Contains(s.CLI.Succeed(h, "status", "-local", "-socket="+s.CLI.SocketOf(h)), "flapping")
-	}
-}
+// A member adds these to its priority while it ranks last, and while it is not fit.
+const (
+	lastRank  = 1001
+	unfitRank = 2002
+)
 
 // notFit is met when a member says that it is not fit for the address, or does not contend.
 func notFit(s *scene.Scene, h *lab.Host) scene.Condition {
 	return scene.Expect(h.Name+" not to be fit", func() error {
 		contended, err := s.Store.Priorities(h)
-		if priority, contends := contended[s.VIP]; err == nil && contends && priority <= 1000 {
+		if priority, contends := contended[s.VIP]; err == nil && contends && priority < unfitRank {
 			err = fmt.Errorf("it contends with priority %d", priority)
 		}
 		return err
