@@ -16,20 +16,29 @@ type costCase struct {
 	event    ordinaryEvent
 	onOutage string
 	site     site
+	number   uint64 // among the cases of its event
 }
 
 func (c costCase) String() string { return c.event.name + "," + c.onOutage + "," + c.site.name }
 
-// costCases returns each event in each mode on each site.
+// costCases returns the cases of all events.
 func costCases() (all []costCase) {
 	for _, e := range ordinaryEvents {
-		for _, onOutage := range []string{"release", "keep", "failover"} {
-			for _, at := range sites {
-				all = append(all, costCase{e, onOutage, at})
+		all = append(all, casesOf(e)...)
+	}
+	return all
+}
+
+// casesOf returns an event in each mode on each site.
+func casesOf(e ordinaryEvent) (all []costCase) {
+	for _, onOutage := range []string{"release", "keep", "failover"} {
+		for _, at := range sites {
+			if c := (costCase{e, onOutage, at, uint64(len(all))}); !c.pointless() {
+				all = append(all, c)
 			}
 		}
 	}
-	return slices.DeleteFunc(all, costCase.pointless)
+	return all
 }
 
 // pointless reports whether the address stays down by design, or another row says the same.

@@ -52,15 +52,40 @@ func (c cost) exceeds(old cost) bool {
 	return false
 }
 
-// A spread has the best and the worst value of each column in some runs.
+// farExceeds is exceeds for a single run, in which Consul's timing may add a tenth to a long gap, and 25 ms to a short one.
+func (c cost) farExceeds(old cost) bool {
+	old[downMillis] += old[downMillis]/10 + 25
+	return c.exceeds(old)
+}
+
+// firstRuns counts the rows of one event whose first run far exceeds the table.
+type firstRuns struct {
+	rows  int
+	worse []costCase
+}
+
+func (f *firstRuns) add(c costCase, first, row cost) {
+	f.rows++
+	if first.farExceeds(row) {
+		f.worse = append(f.worse, c)
+	}
+}
+
+// jumpingRows is how many rows of an event may jump by seconds: those with max_arp_rate, in which a round decides.
+const jumpingRows = 4
+
+// oftenWorse reports whether chance cannot explain so many worse rows.
+func (f *firstRuns) oftenWorse() bool { return len(f.worse) > max(f.rows/6, jumpingRows) }
+
+// A spread has the first of some runs, and the best and the worst value of each column.
 type spread struct {
-	best, worst cost
-	runs        int
+	first, best, worst cost
+	runs               int
 }
 
 func (s *spread) add(c cost) {
 	if s.runs == 0 {
-		s.best = c
+		s.first, s.best = c, c
 	}
 	s.runs++
 	for i := range c {
@@ -125,5 +150,27 @@ func TestSpreadOfCosts(t *testing.T) {
 		}
 		assert.Equal(t, tt.worse, s.best.exceeds(tt.row), name)
 		assert.Equal(t, tt.fits, s.fits(tt.row), name)
+	}
+}
+
+func TestFirstRunsOfAnEvent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		rows, differing int
+		row, run        cost
+		oftenWorse      bool
+	}{
+		"half of all handovers are late": {49, 24, cost{}, cost{downMillis: 300}, true},
+		"a fifth of all checks are late": {49, 10, cost{downMillis: 1522}, cost{downMillis: 1822}, true},
+		"a needless move at times":       {49, 20, cost{}, cost{moveCount: 1}, true},
+		"half of a small event is late":  {15, 6, cost{downMillis: 251}, cost{downMillis: 551}, true},
+		"a slow commit in each row":      {49, 49, cost{downMillis: 5}, cost{downMillis: 25}, false},
+		"a slow election in each row":    {49, 49, cost{downMillis: 7135}, cost{downMillis: 7750}, false},
+		"only the rows that jump":        {4, 4, cost{downMillis: 2277}, cost{downMillis: 3400}, false},
+	} {
+		first := firstRuns{rows: tt.rows - tt.differing}
+		for range tt.differing {
+			first.add(costCase{}, tt.run, tt.row)
+		}
+		assert.Equal(t, tt.oftenWorse, first.oftenWorse(), name)
 	}
 }

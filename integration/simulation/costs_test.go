@@ -23,7 +23,8 @@ const (
 )
 
 // TestCosts measures what ordinary events cost. Some rows jump between two values, so a median would raise false alarms.
-// Instead the table has the worst of several runs, and a row has got worse if even the best run exceeds it.
+// Instead the table has the worst of several runs, and a row has got worse if even the best run exceeds it. An event that
+// is slow only at times passes that test in each row, so the first runs of all its rows are judged together too.
 func TestCosts(t *testing.T) {
 	table := readCosts(t)
 	if *costsMode == "" { // measuring takes minutes
@@ -33,33 +34,66 @@ func TestCosts(t *testing.T) {
 		return
 	}
 	require.Contains(t, []string{"check", "write"}, *costsMode)
-	for _, c := range costCases() {
-		t.Run(c.String(), func(t *testing.T) {
-			old, known := table[c.String()]
-			if *costsMode == "check" {
-				if s := c.sample(t, alarmRuns, func(s spread) bool { return !s.best.exceeds(old) }); s.best.exceeds(old) {
-					t.Errorf("it costs at least %v, and did cost at most %v; if that is intended, run make costs", s.best, old)
-				}
-				return
-			}
-			// A row that still fits stays, so that the diff shows only real changes, and small ones cannot add up unseen.
-			fits := func(s spread) bool { return known && s.fits(old) }
-			if s := c.sample(t, costRuns, fits); !fits(s) {
-				table[c.String()] = s.worst
-			}
-		})
+	for _, e := range ordinaryEvents {
+		if *costsMode == "check" {
+			table.check(t, casesOf(e))
+		} else {
+			table.update(t, casesOf(e))
+		}
 	}
 	if *costsMode == "write" {
 		table.write(t)
 	}
 }
 
-// sample measures a case so many times, or until that is enough.
+// check fails if the cases of one event cost more than the table says.
+func (table costTable) check(t *testing.T, cases []costCase) {
+	var first firstRuns
+	for _, c := range cases {
+		t.Run(c.String(), func(t *testing.T) {
+			old := table[c.String()]
+			s := c.sample(t, alarmRuns, func(s spread) bool { return !s.best.exceeds(old) })
+			first.add(c, s.first, old)
+			if s.best.exceeds(old) {
+				t.Errorf("it costs at least %v, and did cost at most %v; if that is intended, run make costs", s.best, old)
+			}
+		})
+	}
+	if first.oftenWorse() {
+		t.Errorf("%d of %d rows cost far more in their first run; if that is intended, run make costs: %v", len(first.worse), first.rows, first.worse)
+	}
+}
+
+// update rewrites the rows of one event that have changed. A row that still fits stays, so that the diff shows only real
+// changes, and small ones cannot add up unseen.
+func (table costTable) update(t *testing.T, cases []costCase) {
+	var first firstRuns
+	for _, c := range cases {
+		t.Run(c.String(), func(t *testing.T) {
+			old, known := table[c.String()]
+			fits := func(s spread) bool { return known && s.fits(old) }
+			s := c.sample(t, costRuns, fits)
+			if !fits(s) {
+				table[c.String()] = s.worst
+			}
+			first.add(c, s.first, table[c.String()])
+		})
+	}
+	if first.oftenWorse() {
+		for _, c := range first.worse {
+			table[c.String()] = c.sample(t, costRuns, func(spread) bool { return false }).worst
+		}
+	}
+}
+
+// sample measures a case so many times, or until that is enough. Neighboring rows begin with different seeds, so that the
+// first runs of an event meet the timers in several phases.
 func (c costCase) sample(t *testing.T, runs uint64, enough func(spread) bool) (s spread) {
 	for n := range runs {
+		seed := *seed + (c.number%costRuns+n)%runs
 		var measured cost
-		synctest.Test(t, func(t *testing.T) { measured = c.measure(t, *seed+n) })
-		t.Logf("seed %d: %v", *seed+n, measured)
+		synctest.Test(t, func(t *testing.T) { measured = c.measure(t, seed) })
+		t.Logf("seed %d: %v", seed, measured)
 		s.add(measured)
 		if enough(s) {
 			break
