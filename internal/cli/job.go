@@ -27,7 +27,8 @@ func (c *jobCommand) Help() string {
   agent with them on every client. After a mistake it prints no job. The file -
   is standard input.
 
-    consul-vip job -nomad-version="$(nomad version)" vip.hcl | nomad job run -
+    consul-vip job -nomad-version="$(nomad version)" vip.hcl |
+      nomad job run -
 
   Without a file or -vip it reads /etc/consul-vip. It contacts nothing, and ignores
   your own environment: env() and the CONSUL_VIP_... settings come from -env. For a
