@@ -40,6 +40,7 @@ case $list in
 test)
 	need nginx-light command -v nginx                # a web server behind the address
 	need curl command -v curl                        # its client
+	need python3 test -x /usr/bin/python3            # the tutorial's application
 	need jq command -v jq                            # the hooks in examples/cloud read JSON with it
 	need shellcheck command -v shellcheck            # it reads those hooks
 	need iputils-ping command -v ping                # a check under systemd runs it
