@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -41,10 +40,7 @@ func advertises(args []string, root, cwd string) bool {
 		}
 	}
 	return slices.ContainsFunc(files, func(file string) bool {
-		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // reading a pipe would empty it
-			return false
-		}
-		text, _ := os.ReadFile(file)
-		return advertiseKey.Match(text)
+		text, _ := hostFiles().Read(file)
+		return advertiseKey.MatchString(text)
 	})
 }

@@ -30,7 +30,7 @@ var shellWord = regexp.MustCompile(`[^\s'";|&()]+`)
 func (f Files) Scripts(args []string) (texts []string) {
 	program, _ := f.Find(args[0])
 	for _, name := range slices.Insert(shellWord.FindAllString(strings.Join(args[1:], " "), -1), 0, program) {
-		text, mode := f.read(name)
+		text, mode := f.Read(name)
 		script := strings.HasPrefix(text, "#!") || path.Ext(name) == ".sh" || mode&0o111 != 0 && !isBinary(text)
 		if script && mode != 0 && path.Base(name) != "service" { // the system's script can do anything, so its arguments count
 			texts = append(texts, "\n"+text)
@@ -63,13 +63,13 @@ func (f Files) Verify(args []string) error {
 			return fmt.Errorf("%s does not exist", args[1])
 		}
 	}
-	text, mode := f.read(program)
+	text, mode := f.Read(program)
 	line, _, _ := strings.Cut(text, "\n")
 	line, script := strings.CutPrefix(line, "#!")
 	words := strings.Fields(line)
 	switch {
 	case hasByteOrderMark(text):
-		return fmt.Errorf("%s begins with a byte order mark instead of #!", program)
+		return fmt.Errorf("%s has a byte order mark before its #! line", program)
 	case mode == 0 || isBinary(text): // this user may not read it, or it is no script
 		return nil
 	case !script || len(words) == 0:
@@ -109,8 +109,8 @@ func (f Files) Find(name string) (file string, err error) {
 
 func executable(info fs.FileInfo) bool { return !info.IsDir() && info.Mode()&0o111 != 0 }
 
-// read returns the beginning and the mode of a regular file, or nothing if it cannot.
-func (f Files) read(name string) (text string, mode fs.FileMode) {
+// Read returns the beginning and the mode of a regular file, or nothing if it cannot.
+func (f Files) Read(name string) (text string, mode fs.FileMode) {
 	info, err := fs.Stat(f.Root, f.inRoot(name))
 	if err != nil || !info.Mode().IsRegular() {
 		return "", 0
