@@ -58,14 +58,15 @@ var gateLabTests = []string{
 	// What users meet every week.
 	"TestIngressTutorial", "TestShutdownWithoutDrain", "TestRestartMovesNothing", "TestNomadUpdates", "TestRollingUpgrade",
 	"TestConformity", "TestAccess",
-	"TestServiceDies", "TestFlappingTakesNoAddressDown", "TestConsulAgentOfAService", "TestHooks", "TestReloadOfChecksAndHooks", "TestPool",
+	"TestServiceDies", "TestFlappingTakesNoAddressDown", "TestCrashLoopGetsNoAddressBack", "TestConsulAgentOfAService",
+	"TestHooks", "TestReloadOfChecksAndHooks", "TestPool",
 	"TestReloadRefused", "TestDrain", "TestMove", "TestDoctor", "TestHistory", "TestImportedInstance", "TestSecondOwnerIsReported",
 	"TestConsulRestart", "TestAgentRestart", "TestKeepThroughOutage", "TestFailoverOfTheLeader", "TestFailoverDuringAnOutage",
 	"TestWaitBesideKeepalived", "TestGroupMovesAsOne", "TestCarrierLost", "TestPreempt",
 
 	// Each of these has found a fault of the program.
 	"TestResetOfAllClients", "TestLockFiltered", "TestPausedWithoutLeader", "TestConsulSlow", "TestNoDescriptorsLeft",
-	"TestLogNotWritten", "TestLittleMemory", "TestNewNodeID",
+	"TestLogNotWritten", "TestLittleMemory", "TestNewNodeID", "TestWaitBesideALostCarrier",
 }
 
 // longScripts are the tests of the simulation that need a processor for 2 s or more. They are not in the core, whose
