@@ -93,7 +93,7 @@ func (c *agentCommand) Run(args []string) int {
 	if err != nil {
 		return report(stderr, err)
 	}
-	client.Floating = netif.Floating
+	client.SetFloating(netif.Floating)
 	services, err := flags.ConnectBeside(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err != nil {
 		return report(stderr, err)

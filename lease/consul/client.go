@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -38,14 +39,12 @@ var errNoConsul = errors.New("the response is not from Consul")
 type Client struct {
 	// Failures counts the requests that have failed. A Client from New counts none.
 	Failures *Failures
-	// Floating reports whether an address of this host is a virtual IP. An agent behind one counts as remote, because the next
-	// request may reach another host. It may be nil. Set it before the first request.
-	Floating func(netip.Addr) bool
 
-	api    *api.Client
-	writer *writer
-	denied denials
-	agent  latest.Latest[*Agent]
+	api      *api.Client
+	writer   *writer
+	denied   denials
+	agent    latest.Latest[*Agent]
+	floating atomic.Pointer[func(netip.Addr) bool]
 
 	tenancy      tenancy
 	datacenter   string      // empty: the local agent's

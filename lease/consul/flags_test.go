@@ -367,7 +367,8 @@ func TestOnThisHost(t *testing.T) {
 		}
 		return addrs, nil
 	}
-	c := &Client{Floating: func(addr netip.Addr) bool { return addr == netip.MustParseAddr("10.77.0.100") }}
+	c := new(Client)
+	c.SetFloating(func(addr netip.Addr) bool { return addr == netip.MustParseAddr("10.77.0.100") })
 	for name, test := range map[string]struct {
 		local, remote net.Addr
 		want          bool

@@ -12,7 +12,7 @@ import (
 // Settings are those of an agent that matter to floating addresses. One that it does not report is zero.
 type Settings struct {
 	Version string
-	// Remote is the agent's address if that is another host's or [Client.Floating], and otherwise empty.
+	// Remote is the agent's address if that is another host's or a virtual IP (see [Client.SetFloating]), and otherwise empty.
 	Remote string
 	// Bind is its bind_addr, and Advertise the address that it was given or has chosen.
 	Bind, Advertise netip.Addr
@@ -49,6 +49,10 @@ func (d debugConfig) duration(key string) time.Duration {
 // at the next. It sends no request. The caller must not change the result.
 func (c *Client) KnownAgent() (*Agent, <-chan struct{}) { return c.agent.Get() }
 
+// SetFloating tells the client which addresses of this host are virtual IPs. An agent behind one counts as remote, because the
+// next request may reach another host. It is safe for concurrent use, and floating must be so too.
+func (c *Client) SetFloating(floating func(netip.Addr) bool) { c.floating.Store(&floating) }
+
 // traceRemote returns a context whose request sets remote to its peer's address, if that is on another host.
 func (c *Client) traceRemote(ctx context.Context, remote *string) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
@@ -65,7 +69,7 @@ func (c *Client) onThisHost(conn net.Conn, hostAddrs func() ([]net.Addr, error))
 	if !ok || remote.IP.IsLoopback() { // a unix socket has no TCP address
 		return true
 	}
-	if c.Floating != nil && c.Floating(remote.AddrPort().Addr().Unmap().WithZone("")) {
+	if floating := c.floating.Load(); floating != nil && (*floating)(remote.AddrPort().Addr().Unmap().WithZone("")) {
 		return false
 	}
 	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok && remote.IP.Equal(local.IP) {

@@ -108,7 +108,7 @@ func Gather(ctx context.Context, cfg *config.Config, files []string, task *Task,
 	client, err := flags.Connect(cfg.Consul.Address, cfg.Consul.TokenFile, hclog.NewNullLogger())
 	if err == nil {
 		defer client.Close()
-		client.Floating = netif.Floating
+		client.SetFloating(netif.Floating)
 		f.readConsul(ctx, client)
 	} else {
 		f.ConsulErr, f.ACLErr, f.KeysErr = err, err, err
