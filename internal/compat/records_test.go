@@ -43,6 +43,7 @@ func TestMemberKey(t *testing.T) {
 		Node: "h1", Session: "s", VIPs: map[string]int{"10.77.0.100": 10}, Version: "0.2.0", Taken: 1, Owner: owner,
 		Ineligible:  map[string][]string{"no carrier": {"10.77.0.101"}},
 		Unfit:       map[string][]string{"web": {"10.77.0.102"}},
+		Flapping:    []string{"10.77.0.102"},
 		Failing:     map[string][]string{"attach": {"10.77.0.103"}},
 		Groups:      map[string][]string{"router": {"10.77.0.100"}},
 		Services:    map[string][]string{"web": {"10.77.0.102"}},
@@ -63,7 +64,7 @@ func TestMemberKey(t *testing.T) {
 func TestStatus(t *testing.T) {
 	requireEncoding(t, "status.json", operator.Status{
 		VIP: "10.77.0.100", State: state.StatusHeld, Node: "h1", Owner: owner, Since: &since, Moved: moved, Session: "s",
-		Members: []operator.MemberStatus{{Node: "h2", Priority: 10, Drained: true, Session: "t", RanksLast: true, Unfit: "web"}},
+		Members: []operator.MemberStatus{{Node: "h2", Priority: 10, Drained: true, Session: "t", RanksLast: true, Flapping: true, Unfit: "web"}},
 		Group:   "router", Service: "web", Pin: "h1", Note: "pinned to h1", Ineligible: map[string]string{"h4": "no carrier"},
 	})
 }
