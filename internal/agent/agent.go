@@ -133,7 +133,7 @@ type Machine struct {
 	Loops   *liveness.Loops // of the process; may be nil
 	// Connections serves reset_connections. If it is nil, the key has no effect.
 	Connections vip.Connections
-	// Program runs a hook's program. Nil: [command.Run].
+	// Program runs the commands of hooks and checks. Nil: [command.Run].
 	Program hook.Program
 	// Now reads a clock that continues while the machine is suspended. The default is CLOCK_BOOTTIME.
 	Now func() time.Duration
@@ -237,8 +237,8 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),
 	}
 	a.services = serviceChecks{
-		log: a.log, background: a.background, consul: o.Services, acl: o.ServicesACL, previousResult: a.previousResult,
-		running: map[string]*serviceCheck{}, changed: latest.NewWake(),
+		log: a.log, background: a.background, program: health.Program(m.Program), consul: o.Services, acl: o.ServicesACL,
+		previousResult: a.previousResult, running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
 	a.pools = pools{
 		consul: o.Discovery, poll: new(latest.Latest[discovery.Poll]), polled: latest.NewWake(),

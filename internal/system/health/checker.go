@@ -27,11 +27,14 @@ const maxBody = 64 << 10
 // is fit, and else an error whose text is the reason.
 type checker func(ctx context.Context) error
 
+// Program runs a command. [command.Run] implements it.
+type Program func(ctx context.Context, args, env []string) command.Result
+
 // errNoResult means that a run counts neither as a success nor as a failure.
 var errNoResult = errors.New("no result")
 
-// newChecker returns the checker for a check's target. s is for a service of Consul's.
-func newChecker(c config.Check, s *consulService) checker {
+// newChecker returns the checker for a check's target. s is for a service of Consul's, and run for a command.
+func newChecker(c config.Check, s *consulService, run Program) checker {
 	switch {
 	case c.HTTP != "":
 		return httpChecker(c)
@@ -42,7 +45,7 @@ func newChecker(c config.Check, s *consulService) checker {
 	case c.Process != "":
 		return processChecker(os.DirFS("/proc"), c.Process)
 	case len(c.Command) > 0:
-		return commandChecker(c.Command)
+		return commandChecker(run, c.Command)
 	}
 	return s.check
 }
@@ -168,7 +171,7 @@ var errUnkillable = errors.New("an earlier run hangs, and cannot be killed")
 
 // commandChecker runs a program. While the process of an earlier run cannot be killed, it fails
 // without starting another.
-func commandChecker(args []string) checker {
+func commandChecker(run Program, args []string) checker {
 	var hung <-chan struct{} // closed when that process ends; nil if there is none
 	return func(ctx context.Context) error {
 		select {
@@ -179,7 +182,7 @@ func commandChecker(args []string) checker {
 		if hung != nil {
 			return errUnkillable
 		}
-		result := command.Run(ctx, args, nil)
+		result := run(ctx, args, nil)
 		hung = result.Left
 		return result.Reason()
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/command"
 )
 
 // run runs a check once.
@@ -21,7 +22,7 @@ func run(t *testing.T, c config.Check) error {
 	if c.Timeout == 0 {
 		c.Timeout = 10 * time.Second
 	}
-	return runOnce(t.Context(), c, newChecker(c, nil))
+	return runOnce(t.Context(), c, newChecker(c, nil, command.Run))
 }
 
 func TestHTTP(t *testing.T) {

@@ -60,7 +60,7 @@ func TestInstancesOfAService(t *testing.T) {
 				var agent scriptedAgent
 				var reasons []string
 				agent.Store(c.steps[0].answer)
-				go Check(t.Context(), config.Check{Service: "web", Interval: interval, Timeout: interval / 2, Rise: 1, Fall: 1}, &agent,
+				go Check(t.Context(), config.Check{Service: "web", Interval: interval, Timeout: interval / 2, Rise: 1, Fall: 1}, &agent, nil,
 					State{}, func(s State) { reasons = append(reasons, s.Reason) })
 				time.Sleep(950 * time.Millisecond) // so that a run falls into the first moment
 				for _, s := range c.steps {
@@ -82,7 +82,7 @@ func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
 			fit   atomic.Bool
 		)
 		agent.Store(instances{{ID: "web", Checks: 1}})
-		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent,
+		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
 			State{}, func(s State) { fit.Store(s.Fit) })
 		time.Sleep(time.Second / 2) // so that each change falls between two runs
 		agent.down.Store(true)
