@@ -22,7 +22,7 @@ var (
 	readsSyntax = regexp.MustCompile(`^(?:[gm]?awk|expr|find)$`)
 	// startsShell matches the programs that give the command line after a commandOption to a shell.
 	startsShell   = regexp.MustCompile(`^(?:(?:a|ba|da|fi|k|z)?sh|su|runuser|flock)$`)
-	commandOption = regexp.MustCompile(`^-[a-z]*c[a-z]*$|^--command`)
+	commandOption = regexp.MustCompile(`^-[A-Za-z]*c[A-Za-z]*$|^--command`)
 	hookVariable  = regexp.MustCompile(`\$\{?CONSUL_VIP_HOOK_`)
 )
 
@@ -46,13 +46,14 @@ func (c *checker) command(a *hcl.Attribute) []string {
 	args := value(c, a, nil, command)
 	if element := literalSyntax(args); element > 0 {
 		c.warn("Shell syntax in command", a.Expr.Range(), fmt.Sprintf("No shell reads element %d of the list, so it is "+
-			`plain text. To use operators such as | or variables such as $NAME, write ["sh", "-c", "..."].`, element))
+			`plain text. To use operators such as | or variables such as $NAME, write ["sh", "-c", "..."], `+
+			"with the whole command line in the third element.", element))
 	}
 	return args
 }
 
 // literalSyntax returns the first element of a command that needs a shell and gets none, counted from 1, or 0. A shell
-// replaces variables in the command line after its -c, but not in the arguments of a script.
+// replaces variables in the command line after its -c, but not in the arguments that follow that line or a script.
 func literalSyntax(args []string) int {
 	var reads, shell, commandLine bool
 	for i, arg := range args {
@@ -67,7 +68,7 @@ func literalSyntax(args []string) int {
 			return 0
 		}
 		shell = shell || startsShell.MatchString(path.Base(arg))
-		reads = reads || shell || readsSyntax.MatchString(path.Base(arg))
+		reads = reads || readsSyntax.MatchString(path.Base(arg))
 	}
 	return 0
 }

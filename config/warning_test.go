@@ -88,6 +88,7 @@ func TestValuesThatAreTakenLiterally(t *testing.T) {
 		"Shell syntax in command": {
 			`command = ["ps", "|", "grep", "a", "||", "false"]`, `command = ["a", ">/dev/null"]`, `command = ["a", "2>&1"]`,
 			`command = ["a", "$PORT"]`, `command = ["a", "$${PORT}"]`, `command = ["a", "$(hostname)"]`, `command = ["a", "|", "sh"]`,
+			`command = ["sh", "-c", "ss", "-ltn", "|", "grep", ":8080"]`, `command = ["bash", "/check.sh", ">/dev/null"]`,
 		},
 		"Variable in interface": {`interface = "$iface"`, `interface = "$${meta.iface}"`},
 		"Variable in process":   {`process = "$NAME"`},
@@ -97,7 +98,7 @@ func TestValuesThatAreTakenLiterally(t *testing.T) {
 			http + `expect = 204`, http + `expect = "OK"`, http + `expect = "1.2"`, http + `expect = "200 workers"`,
 			`http = "http://a:pa$SWORD@127.0.0.1/?$top=1"`, `command = ["grep", "-E", "<html>|up$", "/a"]`,
 			`command = ["timeout", "1", "/bin/bash", "-c", "$CHECK"]`, `command = ["ssh", "db", "ps", "|", "grep", "a"]`,
-			`command = ["find", "/a", "-exec", "b", ";"]`,
+			`command = ["find", "/a", "-exec", "b", ";"]`, `command = ["bash", "-Eeuc", "$CHECK"]`,
 		},
 	} {
 		for _, keys := range checks {
@@ -123,6 +124,7 @@ func TestHookVariableInAnArgument(t *testing.T) {
 
 		`"sh", "-c", "logger acquired $VAR"`:                           "",
 		`"timeout", "1", "/bin/bash", "-o", "pipefail", "-ec", "$VAR"`: "",
+		`"bash", "-Eeuc", "logger $VAR"`:                               "",
 		`"bash", "-c", "--", "logger $VAR"`:                            "",
 		`"su", "db", "--command=promote $VAR"`:                         "",
 		`"flock", "/run/a", "-c", "logger $VAR"`:                       "",
