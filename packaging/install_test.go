@@ -48,13 +48,14 @@ func TestMakeInstall(t *testing.T) {
 	assert.Regexp(t, `^\[Service]\n(#.*\n)*ExecStop=-\+/opt/vip/bin/consul-vip stop `, read(t, prefix, "lib/systemd/system/consul.service.d/consul-vip.conf"))
 
 	for installed, source := range map[string]string{
-		"man/man1/consul-vip.1":                     "man/consul-vip.1",
-		"man/man1/consul-vip-agent.1":               "man/consul-vip-agent.1",
-		"man/man5/consul-vip.hcl.5":                 "man/consul-vip.hcl.5",
-		"bash-completion/completions/consul-vip":    "completions/consul-vip.bash",
-		"fish/vendor_completions.d/consul-vip.fish": "completions/consul-vip.fish",
-		"zsh/site-functions/_consul-vip":            "completions/_consul-vip",
-		"doc/consul-vip/examples/full.hcl":          "../examples/full.hcl",
+		"man/man1/consul-vip.1":                        "man/consul-vip.1",
+		"man/man1/consul-vip-agent.1":                  "man/consul-vip-agent.1",
+		"man/man5/consul-vip.hcl.5":                    "man/consul-vip.hcl.5",
+		"bash-completion/completions/consul-vip":       "completions/consul-vip.bash",
+		"fish/vendor_completions.d/consul-vip.fish":    "completions/consul-vip.fish",
+		"zsh/site-functions/_consul-vip":               "completions/_consul-vip",
+		"doc/consul-vip/examples/without-sandbox.conf": "../examples/without-sandbox.conf",
+		"doc/consul-vip/examples/full.hcl":             "../examples/full.hcl",
 	} {
 		assert.Equal(t, read(t, source), read(t, prefix, "share", installed), installed)
 	}
