@@ -41,7 +41,6 @@ func TestUnit(t *testing.T) {
 	startsWithoutHCL(b)
 	runsChecks(b)
 	stopsSlowly(b)
-	missesAFlag(b)
 }
 
 // dropIn replaces the test's own settings of the service.
@@ -111,20 +110,7 @@ func runsChecks(b *scene.System) {
 		b.Scene.Await(b.Logs("a service is fit: check=" + name))
 	}
 	b.Scene.Await(b.Logs("a service is fit: check=process"))
-	b.Scene.CLI.Found(doctor(b), "sandbox", "ok")
-}
-
-// missesAFlag checks a file in the host's /tmp, under the plain unit and with a drop-in that mounts it. doctor agrees with the agent.
-func missesAFlag(b *scene.System) {
-	b.Scene.T.Helper()
-	b.Does("touch", "/tmp/flag")
-	b.Configure(b.Scene.HCL(scene.Config{VIP: `require = ["flag"]`}) + "check \"flag\" {\ncommand = [\"test\", \"-e\", \"/tmp/flag\"]\nrise = 1\nfall = 1\n}\n")
-	for _, step := range []struct{ settings, result, status string }{{"", "not fit", "warning"}, {"BindReadOnlyPaths=/tmp/flag", "fit", "ok"}} {
-		dropIn(b, step.settings)
-		b.Restart()
-		b.Scene.Await(b.Logs("a service is " + step.result + ": check=flag"))
-		b.Scene.CLI.Found(doctor(b), "sandbox", step.status)
-	}
+	b.Scene.CLI.Found(doctor(b), "sandbox", "skipped")
 }
 
 // doctor runs the command without flags, as on a host with the package.

@@ -19,6 +19,8 @@ func TestImport(t *testing.T) {
 	differs, marked := filepath.Join(dir, "differs.conf"), filepath.Join(dir, "marked.conf")
 	require.NoError(t, os.WriteFile(differs, []byte("include keepalived.conf\nstatic_routes {\n}\n"), 0o600))
 	require.NoError(t, os.WriteFile(marked, []byte("\ufeff"+sample+"# Gr\xfc\xdfe\n"), 0o600))
+	scripted := filepath.Join(dir, "scripted.conf")
+	require.NoError(t, os.WriteFile(scripted, []byte("vrrp_instance A {\nnotify_master /bin/true\nvirtual_ipaddress { 10.77.0.100 }\n}\n"), 0o600))
 	require.NoError(t, os.WriteFile(bad, []byte("vrrp_instance A {\n"+sample), 0o600))
 
 	tests := map[string]struct {
@@ -36,6 +38,7 @@ func TestImport(t *testing.T) {
 		"a warning":       {[]string{differs}, exitOK, "Warning: line 2, static_routes", "differs.conf: line 2: Warning: static_routes"},
 		"strict":          {[]string{differs, "-strict"}, exitFailure, "Warning: line 2, static_routes", "differs.conf: line 2: Warning: static_routes"},
 		"strict and same": {[]string{"-strict", "-config-id=h1", good}, exitOK, "vip ", ""},
+		"strict, a note":  {[]string{"-strict", scripted}, exitOK, "hook ", "Note: the systemd unit runs scripts in a sandbox"},
 		"unnamed host":    {[]string{"-strict", "-config-id=h3", good}, exitFailure, "vip ", "the file has h1, h2"},
 		"BOM and Latin-1": {[]string{"-strict", "-config-id=h1", marked}, exitOK, "vip ", ""},
 		"endless device":  {[]string{"/dev/zero"}, exitConfig, "", "size limit of 4 MiB"},
