@@ -78,7 +78,7 @@ func outageCost(f *Facts) string {
 	case f.Agent != nil && f.Agent.Consul.Answers:
 		return "doctor cannot check the cluster; the running agent reaches Consul"
 	case failsOver && !f.capped():
-		return "running agents serve on and fail over, but no command works, and an agent that starts now takes no address" + local
+		return "running agents serve on and fail over, and an agent that starts now may take an address if it has a saved state, but no command can move one" + local
 	case keeps:
 		return "running agents serve on, but no address can move" + local
 	case f.Inferred && f.Agent == nil:

@@ -130,6 +130,7 @@ func TestConsulInAnOutage(t *testing.T) {
 		"this host takes no address": func(*Facts) {},
 		"but no address can move":    func(f *Facts) { f.Config.VIPs[0].KeepOnOutage = true },
 		"serve on and fail over":     func(f *Facts) { f.Config.VIPs[0].FailoverOnOutage = true },
+		"may take an address":        func(f *Facts) { f.Config.VIPs[0].FailoverOnOutage = true },
 		"serve on, but":              capped,
 		"status -local": func(f *Facts) {
 			f.Inferred, f.Agent = true, &status.Snapshot{Addresses: []status.Address{{State: status.StandingIn, OnOutage: "failover"}}}
