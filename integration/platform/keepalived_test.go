@@ -2,6 +2,7 @@ package platform
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,22 +27,44 @@ const keepalivedJob = `job "keepalived" {
 }
 `
 
+// keepalivedScripts track a unit and log each promotion. Both need what keepalived gives them.
+const keepalivedScripts = `vrrp_script web {
+  script "/usr/local/bin/web-runs"
+}
+vrrp_instance WEB {
+  track_script {
+    web
+  }
+  notify_master "/bin/sh -c 'echo master >>/var/log/promotions'"
+`
+
 // TestMigrationUnderSystemd follows the guide from Debian's keepalived to consul-vip, and back.
 func TestMigrationUnderSystemd(t *testing.T) {
 	t.Parallel()
 	r := bootRecipe(t, openPage(t, keepalivedGuide+"#Migrate under systemd"), lab.ClusterConfig{Hosts: 2, ClientAgents: true})
 	h1, h2 := r.systems[0], r.systems[1]
-	r.configuresKeepalived()
+	r.configuresKeepalived(strings.Replace(keepalivedConfig, "vrrp_instance WEB {\n", keepalivedScripts, 1))
 	for _, b := range r.systems {
-		r.does(b, "systemctl enable --now keepalived; consul-vip import /etc/keepalived/keepalived.conf >/etc/consul-vip/vip.hcl")
+		write(b, "/etc/systemd/system/web.service", idleUnit)
+		write(b, "/usr/local/bin/web-runs", "#!/bin/sh\nsystemctl is-active web\n")
+		r.does(b, "chmod 744 /usr/local/bin/web-runs; systemctl start web; systemctl enable --now keepalived")
+		note := r.does(b, "consul-vip import -strict /etc/keepalived/keepalived.conf 2>&1 >/etc/consul-vip/vip.hcl")
+		r.does(b, note[strings.LastIndex(note, "\n  "):])
+		r.Holds(shows(b, "ActiveState", "inactive"))
 		r.Await(r.ServesAll(h1.Host))
 	}
 	r.RestartClient()
 	r.runs("systemctl enable --now consul-vip", h1, h2)
 	r.waitsFor(h1)
+	r.sees("consul-vip status -local", `(?m)^10.77.0.100\b.* yes\b`, h1, h2)
 	r.runs("systemctl disable --now keepalived", h2, h1)
 	r.Await(r.OwnedBy(h1.Host))
 	r.hasMigrated()
+	r.does(h2, "rm -f /var/log/promotions")
+	r.does(h1, "systemctl stop web")
+	r.Await(r.OwnedBy(h2.Host))
+	r.Await(r.prints(h2, "cat /var/log/promotions", "^master\n$"))
+	r.does(h1, "systemctl start web")
 	for _, b := range r.systems {
 		r.Equal("NRestarts=0\n", b.Does("systemctl", "show", "--property=NRestarts", scene.Unit), "on %s", b.Host.Name)
 	}
@@ -57,7 +80,7 @@ func TestMigrationUnderNomad(t *testing.T) {
 	scene.NeedsNomad(t)
 	r := bootRecipe(t, openPage(t, keepalivedGuide+"#Migrate under Nomad"), lab.ClusterConfig{})
 	h1 := r.systems[0]
-	r.configuresKeepalived()
+	r.configuresKeepalived(keepalivedConfig)
 	r.startsNomad("plugin \"raw_exec\" {\n  config { enabled = true }\n}\n")
 	r.nomadIsReady(h1)
 	write(h1, "keepalived.nomad.hcl", keepalivedJob)
@@ -78,11 +101,11 @@ func TestMigrationUnderNomad(t *testing.T) {
 	r.isBackOn(h1)
 }
 
-// configuresKeepalived makes the first host keepalived's master.
-func (r *recipe) configuresKeepalived() {
+// configuresKeepalived makes the first host keepalived's master. The format takes the priority.
+func (r *recipe) configuresKeepalived(format string) {
 	r.T.Helper()
 	for i, b := range r.systems {
-		write(b, "/etc/keepalived/keepalived.conf", fmt.Sprintf(keepalivedConfig, 200-50*i))
+		write(b, "/etc/keepalived/keepalived.conf", fmt.Sprintf(format, 200-50*i))
 	}
 }
 
