@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Certificates are the files for mutual TLS on the loopback interface.
+// Certificates are the files for mutual TLS on the loopback interface, and for the site www.example.com.
 type Certificates struct {
 	CA     string // the certificate that signed both others
 	Server Certificate
@@ -38,7 +38,7 @@ func NewCertificates(dir string) (*Certificates, error) {
 	}
 	ca := template("ca")
 	ca.IsCA, ca.BasicConstraintsValid, ca.KeyUsage = true, true, x509.KeyUsageCertSign
-	ca.IPAddresses = nil
+	ca.IPAddresses, ca.DNSNames = nil, nil
 	if err := sign(ca, ca, key, key, c.CA); err != nil {
 		return nil, err
 	}
@@ -75,6 +75,7 @@ func template(name string) *x509.Certificate {
 		NotAfter:     now.Add(24 * time.Hour),
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1)},
+		DNSNames:     []string{"www.example.com"},
 	}
 }
 
