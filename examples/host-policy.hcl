@@ -1,8 +1,9 @@
 # The permissions of one host's agent in a Consul cluster with ACLs. Put the node name of
 # the host's Consul agent into the two rules that need it:
 #
-#   sed 's/"NODE"/"h1"/' host-policy.hcl | consul acl policy create -name consul-vip-h1 -rules -
-#   consul acl token create -policy-name consul-vip-h1
+#   rules=$(sed 's/"NODE"/"h1"/' host-policy.hcl) &&
+#     consul acl policy create -name consul-vip-h1 -rules "$rules" &&
+#     consul acl token create -policy-name consul-vip-h1
 #
 # If the configuration sets another prefix or service, change it here too.
 
