@@ -17,7 +17,11 @@
 # Traefik is not in Consul, check it by http = "http://127.0.0.1:8082/ping".
 #
 # Traefik listens on all addresses of the host, also on one that comes later, so
-# net.ipv4.ip_nonlocal_bind stays 0. It ignores all its arguments if /etc/traefik/traefik.yml exists.
+# net.ipv4.ip_nonlocal_bind stays 0. It ignores all its arguments if /etc/traefik has a
+# traefik.yml, traefik.yaml or traefik.toml.
+#
+# For HTTPS, follow docs/start/ingress.md: the new entry point needs the retry too, and a
+# template beside retry.yml names the certificate.
 #
 # Give each application's task shutdown_delay = "10s", so that Traefik drops an instance before
 # Nomad ends it.
@@ -38,6 +42,7 @@
 #
 # For a Consul with ACLs, add to the task "consul-vip" what consul-vip-identity.nomad.hcl has,
 # and to its policy: service "traefik" { policy = "read" }
+# Traefik needs a token too, or it answers 404. docs/start/ingress.md has the rules.
 
 job "consul-vip" {
   type = "system"
@@ -97,6 +102,7 @@ job "consul-vip" {
       }
 
       # Traefik varies the interval at random. Without it, a request's retries can all hit the dead host.
+      # Keep the file's name: traefik_args of your own may refer to it.
       template {
         destination = "local/retry.yml"
         data        = "http: {middlewares: {retry: {retry: {attempts: 10, initialInterval: 100ms}}}}"
@@ -313,7 +319,9 @@ variable "traefik_args" {
     # Give up on a dead host, and try another instance. The task has the file.
     "--serversTransport.forwardingTimeouts.dialTimeout=300ms",
     "--entryPoints.web.http.middlewares=retry@file",
-    "--providers.file.filename=local/retry.yml",
+
+    # Traefik takes only one such flag. It reads every YAML and TOML file below this directory.
+    "--providers.file.directory=local",
   ]
 }
 
