@@ -6,25 +6,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
 const (
 	traefikPing = "http://10.77.0.100:8082/ping"
-	tokenFile   = "/etc/consul-vip.token"
+	traefikFile = "traefik.nomad.hcl"
 )
 
 // ingress is a site whose operator follows docs/start/ingress.md.
 type ingress struct {
 	*site
-	tokens map[*lab.Host]string // which a boot must restore, because it resets /etc
+	runTraefik string                          // the command for Traefik's job
+	secrets    map[*lab.Host]map[string]string // the files by path that a boot must restore, because it resets /etc
 }
 
 // TestIngressTutorial runs the tutorial as it is printed, compares the output that it shows, and tries what its text promises.
-// Consul has ACLs, so that no step is left out.
+// Consul has ACLs that deny by default, so that no step is left out.
 func TestIngressTutorial(t *testing.T) {
 	t.Parallel()
 	s := newIngress(t)
@@ -34,15 +33,17 @@ func TestIngressTutorial(t *testing.T) {
 	s.moves("the kill of Traefik", client, s.byCommand("alloc="))
 	s.shows(s.page.transcript("consul-vip history"), s.systems[0])
 
-	// To save time, Nomad replaces the other instances of the application during the update of Traefik.
-	tries(s.Scene, "a deployment", func() { s.deploys(1) })
-	tries(s.Scene, "an update of Traefik", s.updatesTraefik)
 	tries(s.Scene, "a restart of Consul", s.restartsConsul)
 
 	began := time.Now()
 	rebooted, _ := s.moves("the reboot", client, func(b *scene.System) { s.shutsDown(b, s.page.next("systemctl reboot")) })
 	s.shows(s.page.transcript("consul-vip status"), s.boot(rebooted.Host))
 	s.Holds(s.tasks().logs(rebooted.Host, began, "lock transferred"))
+
+	s.whole()
+	s.applicationRuns()
+	s.addsHTTPS()
+	tries(s.Scene, "a deployment", func() { s.deploys(1) })
 	s.losesTwoHosts(client)
 }
 
@@ -54,7 +55,7 @@ func newIngress(t *testing.T) *ingress {
 	page := openPage(t, "start/ingress.md")
 	const driverFile = "/etc/nomad.d/raw-exec.hcl"
 	driver := page.file(driverFile)
-	s := &ingress{tokens: make(map[*lab.Host]string)}
+	s := &ingress{secrets: make(map[*lab.Host]map[string]string)}
 	s.site = newSite(t, lab.ClusterConfig{Token: scene.ManagementToken}, func(b *scene.System) {
 		b.Does("sed", "-i", "/bind_addr/d", "/etc/consul.d/cluster.json")
 		write(b, "/etc/consul.d/consul.hcl", `bind_addr = "0.0.0.0"`)
@@ -62,7 +63,9 @@ func newIngress(t *testing.T) *ingress {
 		write(b, "/etc/nomad.d/token.hcl", fmt.Sprintf("consul { token = %q }\n", scene.ManagementToken))
 		write(b, driverFile, driver)
 		write(b, "/usr/lib/systemd/system/"+scene.Unit, scene.Example(t, scene.Unit))
-		write(b, tokenFile, s.tokens[b.Host])
+		for path, text := range s.secrets[b.Host] {
+			write(b, path, text)
+		}
 		installsDropIn(b)
 	})
 	s.page = page
@@ -73,8 +76,9 @@ func newIngress(t *testing.T) *ingress {
 func (s *ingress) opens() {
 	s.T.Helper()
 	first := s.systems[0]
-	write(first, "traefik.nomad.hcl", s.withToken(s.page.file("traefik.nomad.hcl")))
-	s.runs("nomad job run", first)
+	write(first, traefikFile, s.page.file(traefikFile))
+	s.runTraefik = s.page.next("nomad job run")
+	s.does(first, s.runTraefik)
 	s.shows(s.page.transcript("curl"), s.systems...)
 
 	write(first, "vip.hcl", s.page.file("vip.hcl"))
@@ -96,19 +100,6 @@ func (s *ingress) opens() {
 	s.applicationRuns()
 }
 
-// withToken gives Traefik's job the token that the step for ACLs describes. Adding it only then would cost an update.
-func (s *ingress) withToken(job string) string {
-	s.T.Helper()
-	acl := s.Cluster.Servers[0].API.ACL()
-	policy, _, err := acl.PolicyCreate(&api.ACLPolicy{
-		Name: "traefik", Rules: `service_prefix "" { policy = "read" }` + "\n" + `node_prefix "" { policy = "read" }`,
-	}, nil)
-	s.NoError(err)
-	token, _, err := acl.TokenCreate(&api.ACLToken{Policies: []*api.ACLTokenPolicyLink{{ID: policy.ID}}}, nil)
-	s.NoError(err)
-	return s.edited(job, "config {", fmt.Sprintf("env { CONSUL_HTTP_TOKEN = %q }\nconfig {", token.SecretID))
-}
-
 // edited replaces a text, which a job must have.
 func (s *ingress) edited(job, text, by string) string {
 	s.T.Helper()
@@ -116,21 +107,22 @@ func (s *ingress) edited(job, text, by string) string {
 	return strings.Replace(job, text, by, 1)
 }
 
-// givesAccess is the step for ACLs.
-func (s *ingress) givesAccess() {
+// addsToTraefik adds the page's next block to Traefik's job, in front of a text.
+func (s *ingress) addsToTraefik(begins, before string) {
 	s.T.Helper()
-	policy := scene.Example(s.T.T, "host-policy.hcl") + s.page.next(`service "traefik"`)
 	first := s.systems[0]
-	write(first, "vip.hcl", s.does(first, "cat vip.hcl")+s.page.next("consul { token_file"))
-	for _, b := range s.systems {
-		write(b, "/usr/share/doc/consul-vip/examples/host-policy.hcl", policy)
+	write(first, traefikFile, s.edited(s.does(first, "cat "+traefikFile), before, s.page.next(begins)+before))
+}
+
+// keeps makes files of a host outlast its boots.
+func (s *ingress) keeps(b *scene.System, paths ...string) {
+	s.T.Helper()
+	if s.secrets[b.Host] == nil {
+		s.secrets[b.Host] = make(map[string]string)
 	}
-	s.createsTokens()
-	for _, b := range s.systems {
-		s.tokens[b.Host] = b.Does("cat", tokenFile)
+	for _, path := range paths {
+		s.secrets[b.Host][path] = b.Does("cat", path)
 	}
-	s.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
-	s.Await(s.prints(first, "consul-vip doctor -config=vip.hcl || true", `ok +acl `))
 }
 
 // obeysDoctor applies doctor's fix to one host after the other. Consul's leader is last, so that there is only one election.

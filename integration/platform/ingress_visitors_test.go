@@ -107,7 +107,7 @@ func (s *ingress) updatesTraefik() {
 	visitors := s.visited()
 	flag := fmt.Sprintf("--entryPoints.update%d.address=:0", time.Now().Unix()) // another one in each try
 	first := s.systems[0]
-	write(first, "update.nomad.hcl", s.edited(s.does(first, "cat traefik.nomad.hcl"), "args = [", fmt.Sprintf("args = [%q,", flag)))
+	write(first, "update.nomad.hcl", s.edited(s.does(first, "cat "+traefikFile), "args = [", fmt.Sprintf("args = [%q,", flag)))
 	s.does(first, "nomad job run -detach update.nomad.hcl")
 	for _, b := range s.systems {
 		s.AwaitWithin(3*scene.Soon, s.prints(b, "pgrep -ax traefik", flag))
