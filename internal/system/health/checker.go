@@ -66,17 +66,10 @@ func httpChecker(c config.Check) checker {
 			}
 			req.Header.Set(name, value)
 		}
-		client := &http.Client{
-			Transport: &http.Transport{
-				DisableKeepAlives: true,
-				// The transport's own context outlives the run, so a service that hangs would collect handshakes.
-				DialTLSContext: func(_ context.Context, _, address string) (net.Conn, error) {
-					return dialTLS(ctx, address, tlsNames(req), c.TLSSkipVerify)
-				},
-			},
-			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		resp, err := getSite(req, c)
+		if wrong, ok := errors.AsType[x509.HostnameError](err); ok && wrong.Host != req.URL.Hostname() {
+			return errors.New("tls: the certificate is not valid for the Host header") // a header's value is not published
 		}
-		resp, err := client.Do(req)
 		if err != nil {
 			return withoutSecrets(err)
 		}
@@ -85,14 +78,41 @@ func httpChecker(c config.Check) checker {
 	}
 }
 
-// tlsNames returns the names to try in a TLS handshake, in order. TLS sends no IP address as a name (RFC 6066), and a server such
-// as Caddy then has no certificate. The Host header comes second, because the certificate may be for the IP address alone.
-func tlsNames(req *http.Request) []string {
+// getSite sends a request. With TLS it falls back on the Host header as the server's name, in two cases:
+//   - TLS sends no IP address as a name (RFC 6066), and a server such as Caddy then has no certificate. The header comes
+//     second, because the certificate may be for the IP address alone.
+//   - Apache completes the handshake for its first site, and answers 421 to a request for another one.
+func getSite(req *http.Request, c config.Check) (*http.Response, error) {
 	host, site := req.URL.Hostname(), (&url.URL{Host: req.Host}).Hostname()
-	if _, err := netip.ParseAddr(host); err != nil || site == host || site == "" {
-		return []string{host}
+	names := []string{host}
+	if site == host || site == "" {
+		return get(req, names, c.TLSSkipVerify)
 	}
-	return []string{host, site}
+	if _, err := netip.ParseAddr(host); err == nil {
+		names = append(names, site)
+	}
+	resp, err := get(req, names, c.TLSSkipVerify)
+	misdirected := err == nil && resp.StatusCode == http.StatusMisdirectedRequest && resp.StatusCode != c.ExpectStatus
+	if !misdirected || resp.TLS == nil || resp.TLS.ServerName == site {
+		return resp, err
+	}
+	_ = resp.Body.Close()
+	return get(req, []string{site}, c.TLSSkipVerify)
+}
+
+// get sends a request on a new connection, and follows no redirect. A TLS handshake tries the names in order.
+func get(req *http.Request, names []string, skipVerify bool) (*http.Response, error) {
+	client := &http.Client{
+		Transport: &http.Transport{
+			DisableKeepAlives: true,
+			// The transport's own context outlives the run, so a service that hangs would collect handshakes.
+			DialTLSContext: func(_ context.Context, _, address string) (net.Conn, error) {
+				return dialTLS(req.Context(), address, names, skipVerify)
+			},
+		},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return client.Do(req)
 }
 
 // dialTLS connects with the first of the names whose handshake succeeds, or else returns the last error.
@@ -108,9 +128,6 @@ func dialTLS(ctx context.Context, address string, names []string, skipVerify boo
 			return secure, nil
 		}
 		_ = conn.Close()
-	}
-	if _, quotesName := errors.AsType[x509.HostnameError](failed); quotesName && len(names) > 1 {
-		return nil, errors.New("tls: the certificate is not valid for the Host header") // a header's value is not published
 	}
 	return nil, failed
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -79,6 +81,99 @@ func TestHostHeaderAsTheTLSName(t *testing.T) {
 			}
 			require.ErrorContains(t, err, tt.reason)
 			assert.NotContains(t, err.Error(), "secret")
+		})
+	}
+}
+
+// apache starts an HTTPS server that completes every handshake, and answers 421 unless the handshake named example.com. It
+// then calls serve. It returns its URL, and a function that lists the names of the requests' handshakes.
+func apache(t *testing.T, serve http.HandlerFunc) (url string, asked func() []string) {
+	var (
+		mu    sync.Mutex
+		names []string
+	)
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		names = append(names, r.TLS.ServerName)
+		mu.Unlock()
+		if r.TLS.ServerName != "example.com" {
+			w.WriteHeader(http.StatusMisdirectedRequest)
+			return
+		}
+		serve(w, r)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL, func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		return names
+	}
+}
+
+func TestHostHeaderAsTheTLSNameAfter421(t *testing.T) {
+	for name, tt := range map[string]struct {
+		inURL, header string
+		expect        int
+		asked         []string
+		reason        string // empty: fit
+	}{
+		"the second site":       {header: "example.com", asked: []string{"", "example.com"}},
+		"a header with a port":  {header: "example.com:8443", asked: []string{"", "example.com"}},
+		"a name in the URL":     {inURL: "localhost", header: "example.com", asked: []string{"localhost", "example.com"}},
+		"another status is due": {header: "example.com", expect: 204, asked: []string{"", "example.com"}, reason: "status 200 OK, expected 204"},
+		"421 is expected":       {header: "example.com", expect: 421, asked: []string{""}},
+		"421 again":             {header: "example.org", asked: []string{"", "example.org"}, reason: "status 421 Misdirected Request"},
+		"no header":             {asked: []string{""}, reason: "status 421 Misdirected Request"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			url, asked := apache(t, func(http.ResponseWriter, *http.Request) {})
+			c := config.Check{HTTP: strings.Replace(url, "127.0.0.1", cmp.Or(tt.inURL, "127.0.0.1"), 1), TLSSkipVerify: true, ExpectStatus: tt.expect}
+			if tt.header != "" {
+				c.Header = map[string]string{"Host": tt.header}
+			}
+			err := run(t, c)
+			assert.Equal(t, tt.asked, asked())
+			if tt.reason == "" {
+				require.NoError(t, err)
+				return
+			}
+			require.EqualError(t, err, tt.reason)
+		})
+	}
+}
+
+func TestRequestAfter421EndsWithItsRun(t *testing.T) {
+	url, _ := apache(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	c := config.Check{HTTP: url, TLSSkipVerify: true, Header: map[string]string{"Host": "example.com"}, Timeout: time.Second}
+	require.ErrorIs(t, run(t, c), errTimeout)
+}
+
+// Another request would be the same as the first.
+func TestNoSecondRequestAfter421(t *testing.T) {
+	for name, start := range map[string]func(*httptest.Server){
+		"without TLS": (*httptest.Server).Start,
+		"the handshake had the name": func(s *httptest.Server) {
+			s.TLS = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+				if hello.ServerName == "" {
+					return nil, errors.New("no certificate")
+				}
+				return s.TLS, nil
+			}}
+			s.StartTLS()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var requests atomic.Int64
+			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				requests.Add(1)
+				w.WriteHeader(http.StatusMisdirectedRequest)
+			}))
+			server.Config.ErrorLog = log.New(io.Discard, "", 0)
+			start(server)
+			defer server.Close()
+			c := config.Check{HTTP: server.URL, TLSSkipVerify: true, Header: map[string]string{"Host": "example.com"}}
+			require.EqualError(t, run(t, c), "status 421 Misdirected Request")
+			assert.EqualValues(t, 1, requests.Load())
 		})
 	}
 }
