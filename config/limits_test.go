@@ -33,6 +33,13 @@ func withJSONPriority(value string) string {
 	return `{"vip": {"10.77.0.100": {"priority": ` + value + `}}}`
 }
 
+// skipIfShort keeps a test with huge sources out of "make check". "make test" runs it.
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it parses huge sources")
+	}
+}
+
 // requireRefusals requires a short error for each source, at a cost that does not depend on the machine.
 func requireRefusals(t *testing.T, says string, sources map[string]string) {
 	for name, src := range sources {
@@ -81,6 +88,7 @@ func TestNumberLimit(t *testing.T) {
 }
 
 func TestEvaluationLimit(t *testing.T) {
+	skipIfShort(t)
 	const loop = "for a in [0,1,2,3,4,5,6,7,8,9]"
 	requireRefusals(t, "evaluation limit of 200000", map[string]string{
 		"loops":                 withPriority(nested(9, "["+loop+" : ", "1", "]")),
@@ -100,6 +108,7 @@ func TestEvaluationLimit(t *testing.T) {
 }
 
 func TestSizeLimits(t *testing.T) {
+	skipIfShort(t)
 	requireRefusals(t, "limit of 500000 tokens", map[string]string{
 		"a long list":            withPriority("[" + strings.Repeat("1,", 300_000) + "]"),
 		"a string of many parts": withPriority(`"` + strings.Repeat("$a", 100_000) + `"`),
@@ -124,6 +133,7 @@ func TestSizeLimits(t *testing.T) {
 }
 
 func TestWithinLimits(t *testing.T) {
+	skipIfShort(t)
 	script := strings.Repeat(`  echo "$A" 'of a script that Linux just accepts'`+"\n", 2600)
 	cfg, err := config.Parse("test.hcl", []byte(inCheck("command = [\"sh\", \"-c\", <<E\n"+script+"E\n]")))
 	require.NoError(t, err)
@@ -147,6 +157,7 @@ func TestWithinLimits(t *testing.T) {
 
 // So many addresses are parsed in pieces, and their expressions take more steps than the limit.
 func TestFiftyThousandAddresses(t *testing.T) {
+	skipIfShort(t)
 	src := manyVIPs(50_000, `vip "%s" { priority = env("TEST_UNSET", 7) }`)
 	cfg, err := config.Parse("test.hcl", []byte(src))
 	require.NoError(t, err)

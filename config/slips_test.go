@@ -135,6 +135,7 @@ func TestMissingQuotes(t *testing.T) {
 
 // Each shape has two parts that grow, so that work for each pair of them would be quadratic.
 func TestWorkIsLinear(t *testing.T) {
+	skipIfShort(t)
 	checks := func(n int) string { return manyVIPs(n, `check "c%s" { tcp = "127.0.0.1:80" }`) }
 	group := func(n int, key string) string {
 		return "group \"g\" {\n" + key + "\n" + manyVIPs(n, `vip "%s" {}`) + "}\n"
