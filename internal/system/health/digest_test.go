@@ -28,6 +28,7 @@ func TestDigestCoversEachField(t *testing.T) {
 	for field := range reflect.TypeOf(full).Fields() {
 		without := full
 		reflect.ValueOf(&without).Elem().FieldByIndex(field.Index).SetZero()
-		assert.NotEqual(t, Digest(full), Digest(without), field.Name)
+		assert.NotEqual(t, Digest(full), Digest(without),
+			"add config.Check.%s to the end of the struct in Digest, with the tag `json:\",omitzero\"`, and set it in this test's copy of releasedCheck", field.Name)
 	}
 }
