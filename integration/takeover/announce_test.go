@@ -85,6 +85,15 @@ func TestSecondAnnouncer(t *testing.T) {
 	}
 }
 
+// byMAC returns two hosts in the order of their MACs.
+func byMAC(s *scene.Scene) (low, high *lab.Host) {
+	low, high = s.Servers[0], s.Servers[1]
+	if bytes.Compare(low.MAC, high.MAC) > 0 {
+		return high, low
+	}
+	return low, high
+}
+
 // TestTwoAnnouncersThatMeet starts two that do not hear each other. When they do, the one
 // with the higher MAC gives up, and the other one stays.
 func TestTwoAnnouncersThatMeet(t *testing.T) {
@@ -92,10 +101,7 @@ func TestTwoAnnouncersThatMeet(t *testing.T) {
 		t.Run(f.Name, func(t *testing.T) {
 			s := scene.NewOfFamily(t, scene.SharedLab(t), f)
 			s.Excused = func(lab.Double) bool { return true }
-			low, high := s.Servers[0], s.Servers[1]
-			if bytes.Compare(low.MAC, high.MAC) > 0 {
-				low, high = high, low
-			}
+			low, high := byMAC(s)
 			hear := []func(){isolate(s, low), isolate(s, high)}
 			stays, leaves := announce(s, low, "-interval=1s"), announce(s, high, "-interval=1s")
 			s.Await(scene.Logs(stays, "announcing the address", 1))
@@ -207,21 +213,22 @@ func TestAnnounceBesideAnAgent(t *testing.T) {
 }
 
 // TestAnnouncerPaused freezes an announcer until the kernel has removed the address, and
-// another one has it. It gives up when it goes on, and claims nothing.
+// another one has it. It gives up when it goes on. If it was frozen just before a frame, that frame
+// still leaves. So the other announcer gets the lower MAC, and does not yield to it.
 func TestAnnouncerPaused(t *testing.T) {
 	t.Parallel()
 	for _, f := range scene.Families {
 		t.Run(f.Name, func(t *testing.T) {
 			s := scene.NewOfFamily(t, scene.SharedLab(t), f)
-			h1, h2 := s.Servers[0], s.Servers[1]
-			p := announcing(s, h1, "-interval=100ms", "-jitter=0")
+			low, high := byMAC(s)
+			p := announcing(s, high, "-interval=100ms", "-jitter=0")
 			s.Faults.Freeze(p)
-			s.AwaitWithin(lifetimeOver, s.Addresses.NotOn(h1))
-			second := announcing(s, h2)
+			s.AwaitWithin(lifetimeOver, s.Addresses.NotOn(high))
+			second := announcing(s, low)
 			s.Signal(p, syscall.SIGCONT)
 			s.Exits(p, 5, scene.Soon)
 			s.Running(second)
-			s.Await(s.AnsweredBy(h2))
+			s.Await(s.AnsweredBy(low))
 		})
 	}
 }
