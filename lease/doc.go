@@ -6,6 +6,10 @@
 // is a hold, and the function sees the lock as a [Held]. The lock's value, its record, tells the next owner which hosts
 // may still have the address. The package touches no network interface. See also docs/internals/protocol.md.
 //
+// A lock alone does not give an address one owner. If its holder is killed or paused, that host's kernel still has the
+// address when the lock is free. So call Wire.Prove of the package announcer before each bind. Without
+// [Config].StopFirst, the functions of two holds also overlap in a transfer.
+//
 // Apart from the type Keeper, "keep" and "keeper" refer to serving an address through an outage of
 // Consul: see [Lock].Keep.
 //

@@ -16,6 +16,9 @@ import (
 
 // A program that serves a lock while it holds it, and is one of several that contend
 // for it. It needs a Consul agent, so this example is compiled, but not run.
+//
+// A lock cannot stop a process that is paused. When such a process goes on, its function runs for a moment beside the
+// next holder's. Whatever the two share must cope with that.
 func Example() {
 	var flags consul.Flags // as the environment says: CONSUL_HTTP_ADDR ...
 	client, err := flags.Connect("", "", hclog.Default())
@@ -26,6 +29,7 @@ func Example() {
 	keeper := lease.New(lease.Config{
 		Client: client, Prefix: "leader", Service: "worker",
 		SessionTTL: 30 * time.Second, CheckTTL: 3 * time.Second, Logger: hclog.Default(),
+		StopFirst: true, // otherwise, in a handover, the successor's function starts before this host's has returned
 	})
 
 	// The keeper runs until after the last Hold has returned.

@@ -15,6 +15,9 @@ import (
 
 // The example keeps an address bound until the process is interrupted. If the process is killed
 // instead, the kernel removes the address when its lifetime ends. It needs CAP_NET_ADMIN.
+//
+// Bind does not ask whether another host has the address. A lock does not settle that either, because the kernel of a
+// killed holder has the address until its lifetime ends. So call Wire.Prove of the package announcer first.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -37,8 +40,13 @@ func Example() {
 	for {
 		select {
 		case <-time.After(time.Second):
-			if _, err := address.Refresh(lifetime); err != nil {
+			// If the address has expired during a pause, another host may have it now. Refresh would bind it again.
+			extended, err := address.Extend(lifetime)
+			if err != nil {
 				log.Fatal(err)
+			}
+			if !extended {
+				log.Fatal("the address is gone")
 			}
 		case <-ctx.Done():
 			if err := address.Unbind(); err != nil {
