@@ -255,7 +255,7 @@ var goodSources = []struct {
 	}},
 	{"hooks", `
 		hook "notify" {
-			on      = ["acquired", "pre_release", "released", "lost", "conflict", "unfit", "fit"]
+			on      = ["acquired", "rebound", "pre_release", "released", "lost", "conflict", "unfit", "fit"]
 			command = ["/etc/consul-vip/notify.sh", "-q"]
 		}
 		hook "attach" {
@@ -269,7 +269,7 @@ var goodSources = []struct {
 		c.Hooks = []config.Hook{
 			{
 				Name: "notify", Command: []string{"/etc/consul-vip/notify.sh", "-q"}, Timeout: 5 * time.Second,
-				On: []config.HookEvent{config.HookAcquired, config.HookPreRelease, config.HookReleased, config.HookLost, config.HookConflict, config.HookUnfit, config.HookFit},
+				On: []config.HookEvent{config.HookAcquired, config.HookRebound, config.HookPreRelease, config.HookReleased, config.HookLost, config.HookConflict, config.HookUnfit, config.HookFit},
 			},
 			{
 				Name: "attach", Command: []string{"attach"}, Timeout: time.Minute,

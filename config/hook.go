@@ -33,6 +33,7 @@ type HookEvent string
 // All but HookPreRelease tell of something that has happened.
 const (
 	HookAcquired   HookEvent = "acquired"    // this host serves the address
+	HookRebound    HookEvent = "rebound"     // it has had to bind the address again while it serves it
 	HookPreRelease HookEvent = "pre_release" // it is about to leave the address to another, on purpose
 	HookReleased   HookEvent = "released"    // it has left it, on purpose
 	HookLost       HookEvent = "lost"        // it has left it, because it lost the lock, the session, the link or the address
@@ -88,7 +89,7 @@ func (c *checker) hook(raw rawHook) Hook {
 
 var hookTimeout = duration(100*time.Millisecond, 5*time.Minute, "timeout must be between 100ms and 5m.")
 
-var hookEvent = choice(HookAcquired, HookPreRelease, HookReleased, HookLost, HookConflict, HookUnfit, HookFit)
+var hookEvent = choice(HookAcquired, HookRebound, HookPreRelease, HookReleased, HookLost, HookConflict, HookUnfit, HookFit)
 
 // hookEvents accepts names of events, each once.
 func hookEvents(names []string) (events []HookEvent, complaint string) {

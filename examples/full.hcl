@@ -142,6 +142,7 @@ check "traefik" {
 hook "notify" {
   # When to run it:
   #   "acquired"     this host serves the address
+  #   "rebound"      it had to bind the address again, so routes with that source are gone
   #   "pre_release"  it is about to give the address away on purpose; that waits for
   #                  the hook, up to its timeout
   #   "released"     it has given the address away on purpose

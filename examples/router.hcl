@@ -19,6 +19,6 @@ group "router" {
 # its "src" address, so no hook has to, and none is left behind if the agent is killed.
 hook "route" {
   vips    = ["10.77.0.100"] # not the group, whose inner address may arrive first
-  on      = ["acquired"]
+  on      = ["acquired", "rebound"]
   command = ["ip", "route", "replace", "198.51.100.0/24", "via", "10.77.0.1", "src", "10.77.0.100"]
 }

@@ -129,6 +129,10 @@ func (g *group) onEvent(e Event) {
 			g.fitness = e.Kind
 			g.r.enqueue(g.job(e, slices.Clone(g.addrs)))
 		}
+	case e.category() == rebinding:
+		if g.acquired != nil { // otherwise the group's acquired event is still to come
+			g.r.enqueue(g.job(e, g.served()))
+		}
 	case e.Still:
 		g.onStayed(e)
 	case e.Done && g.arriving == nil && !g.hasLeft:

@@ -70,12 +70,15 @@ type category int
 
 const (
 	ownership category = iota // acquired, released, lost and conflict
+	rebinding                 // rebound
 	leaving                   // pre_release
 	fitness                   // fit and unfit
 )
 
 func (e Event) category() category {
 	switch e.Kind {
+	case config.HookRebound:
+		return rebinding
 	case config.HookPreRelease:
 		return leaving
 	case config.HookFit, config.HookUnfit:

@@ -26,7 +26,7 @@ var (
 	vip2 = netip.MustParseAddr("fd77::100")
 	vips = []config.VIP{{Prefix: netip.PrefixFrom(vip, 32)}, {Prefix: netip.PrefixFrom(vip2, 128)}}
 	all  = []config.HookEvent{
-		config.HookAcquired, config.HookPreRelease, config.HookReleased, config.HookLost,
+		config.HookAcquired, config.HookRebound, config.HookPreRelease, config.HookReleased, config.HookLost,
 		config.HookConflict, config.HookUnfit, config.HookFit,
 	}
 )

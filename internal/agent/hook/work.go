@@ -241,8 +241,12 @@ func (j *job) subject() subject {
 	return subject{addr: j.Address}
 }
 
-// add appends a job, and drops a waiting job of the same category.
+// add appends a job, and drops a waiting job of the same category. The end of an ownership also drops a waiting rebound
+// event, whose hooks would set up an address that has left.
 func (q *queue) add(j *job) {
+	if j.category() == ownership && j.Kind != config.HookAcquired {
+		q.jobs = slices.DeleteFunc(q.jobs, func(o *job) bool { return o.category() == rebinding })
+	}
 	if i := slices.IndexFunc(q.jobs, func(o *job) bool { return o.category() == j.category() }); i >= 0 {
 		j.skipped = q.jobs[i].skipped + 1
 		q.jobs = slices.Delete(q.jobs, i, i+1)

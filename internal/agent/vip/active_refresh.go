@@ -54,6 +54,7 @@ func (a *active) refresh(ctx context.Context, mode outageMode) outcome {
 		a.vip.waiting.end(waitConfirmation)
 		a.vip.log.Info("bound the address again")
 		a.vip.reannounce.Set()
+		a.vip.events.rebound("the address had left the kernel")
 	}
 	return outcome{}
 }
@@ -98,16 +99,17 @@ func (a *active) onUnbound(reason string, err error) outcome {
 // onRemovedByOther handles a refresh that has restored the address after another program removed it.
 func (a *active) onRemovedByOther(now time.Duration) outcome {
 	a.vip.reannounce.Set()
-	if !a.reconfigurations.add(now) {
+	if a.reconfigurations.add(now) {
+		a.vip.events.rebinds.Add(1)
+		if a.reconfigurations.tooMany() {
+			return outcome{how: addressLost,
+				err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}
+		}
+		a.vip.log.Warn("another program removed the address, bound it again", "times", a.reconfigurations.count())
+	} else {
 		a.vip.log.Info("bound the address again")
-		return outcome{}
 	}
-	a.vip.events.rebinds.Add(1)
-	if a.reconfigurations.tooMany() {
-		return outcome{how: addressLost,
-			err: fmt.Errorf("%w: it was removed %d times within %s", ErrAddressLost, rebindLimit, rebindWindow)}
-	}
-	a.vip.log.Warn("another program removed the address, bound it again", "times", a.reconfigurations.count())
+	a.vip.events.rebound("another program removed the address")
 	return outcome{}
 }
 

@@ -196,6 +196,7 @@ func TestRepeatedlyRemovedAddressIsLost(t *testing.T) {
 			if lost {
 				assert.Equal(t, addressLost, o.how)
 				require.ErrorIs(t, o.err, ErrAddressLost)
+				assert.Len(t, f.hooks.Take(), 1+(rebindLimit-1)+1, "acquired, rebound for all removals but the last, and lost")
 			}
 		})
 	}

@@ -104,6 +104,10 @@ func (e *events) stoodIn(l failover.Loss, record leasestate.Record) {
 	e.post(event)
 }
 
+// rebound reports that the holder has bound its address again. Linux has dropped the routes that had it as their source.
+// The acquired hooks do not run again: one that restarts the network would remove the address each time.
+func (e *events) rebound(reason string) { e.hooks.Post(e.event(config.HookRebound, reason)) }
+
 // unbinding is the state of an owner just before it unbinds the address.
 type unbinding struct {
 	paused bool // the process was paused since Consul last confirmed its lock, or since a keeper last refreshed the address

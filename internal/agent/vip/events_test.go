@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,6 +49,64 @@ func TestHooksOfAHold(t *testing.T) {
 				f := newFakeVIP(conflicting)
 				f.serve(t, test.hold, func(stop stopper) { test.end(f, stop) })
 				assert.Equal(t, test.want, f.hooks.Texts())
+			})
+		})
+	}
+}
+
+func TestHooksOfAnAddressThatIsBoundAgain(t *testing.T) {
+	const (
+		byOther = "rebound 10.77.0.100 eth0: another program removed the address"
+		hadLeft = "rebound 10.77.0.100 eth0: the address had left the kernel"
+	)
+	wait := func() {
+		time.Sleep(3 * time.Second)
+		synctest.Wait()
+	}
+	for name, test := range map[string]struct {
+		happens func(t *testing.T, f *fakeVIP)
+		want    []string
+	}{
+		"nothing happens": {func(*testing.T, *fakeVIP) {}, nil},
+		"it is removed":   {func(_ *testing.T, f *fakeVIP) { f.remove() }, []string{byOther}},
+		"twice in one reconfiguration": {func(_ *testing.T, f *fakeVIP) {
+			f.remove()
+			synctest.Wait()
+			f.remove()
+		}, []string{byOther, byOther}},
+		"it goes with another address of its subnet": {func(_ *testing.T, f *fakeVIP) {
+			f.removedByUs.Store(true)
+			f.remove()
+		}, []string{hadLeft}},
+		"it outlasts a pause": {func(_ *testing.T, f *fakeVIP) {
+			f.pause(2 * time.Second)
+			wait()
+			f.confirm()
+		}, nil},
+		"it expires in a pause": {func(t *testing.T, f *fakeVIP) {
+			f.pause(6 * time.Second)
+			wait()
+			assert.Empty(t, f.hooks.Take(), "while it is unbound")
+			f.confirm()
+		}, []string{hadLeft}},
+		"it expires while the kernel is slow": {func(_ *testing.T, f *fakeVIP) {
+			f.mu.Lock()
+			f.onRefresh = sync.OnceFunc(func() { time.Sleep(7 * time.Second) })
+			f.mu.Unlock()
+			time.Sleep(10 * time.Second)
+		}, []string{hadLeft}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFakeVIP(nil)
+				f.serve(t, free, func(stop stopper) {
+					wait()
+					require.Len(t, f.hooks.Take(), 1, "acquired")
+					test.happens(t, f)
+					wait()
+					assert.Equal(t, test.want, f.hooks.Texts())
+					stop(stopped)
+				})
 			})
 		})
 	}
