@@ -67,6 +67,7 @@ var gateLabTests = []string{
 	// Each of these has found a fault of the program.
 	"TestResetOfAllClients", "TestLockFiltered", "TestPausedWithoutLeader", "TestConsulSlow", "TestNoDescriptorsLeft",
 	"TestLogNotWritten", "TestLittleMemory", "TestNewNodeID", "TestWaitBesideALostCarrier",
+	"TestRouteComesBack",
 }
 
 // longScripts are the tests of the simulation that need a processor for 2 s or more. They are not in the core, whose
