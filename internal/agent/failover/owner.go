@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -16,7 +15,7 @@ type ownerState struct {
 	since       time.Time // see LocalState
 	generation  uint32
 	signalledAt time.Time
-	signalledAs net.HardwareAddr
+	signalledAs station // this host as the standbys know it from its latest signal
 
 	lockless    bool      // it served without the lock at the last step
 	firstIndex  uint64    // of the lock when that began
@@ -36,8 +35,8 @@ func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) tim
 	}
 	e.endSplitBrain()
 	own := e.serving(s)
-	if !slices.Equal(e.owner.signalledAs, e.self(own).mac) {
-		e.owner.signalledAt = time.Time{} // the MAC has changed, so signal now: the standbys still check the old one
+	if last := e.owner.signalledAs; !slices.Equal(last.mac, e.self(own).mac) || last.said.unfit != own.unfit {
+		e.owner.signalledAt = time.Time{} // signal now: the standbys still check the old MAC, or go by the old fitness
 	}
 	if silent := time.Since(e.owner.signalledAt); failing && silent >= e.cluster.period() {
 		if silent >= 2*e.cluster.period() { // send the first signal twice, in case one gets lost
@@ -77,7 +76,7 @@ func (e *Elector) serving(s LocalState) signal {
 
 func (e *Elector) sendAsOwner(ctx context.Context, s signal) {
 	_ = e.messenger.send(ctx, s)
-	e.owner.signalledAt, e.owner.signalledAs = time.Now(), e.self(s).mac
+	e.owner.signalledAt, e.owner.signalledAs = time.Now(), e.self(s)
 }
 
 // checkLock returns why the keys do not allow this host to serve without the lock any more, or nil.

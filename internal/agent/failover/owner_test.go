@@ -18,9 +18,11 @@ func TestOwnerSignalsOnlyWithoutConsul(t *testing.T) {
 		r.down.Set(true)
 		r.pass(10 * sec)
 		assert.Len(t, r.signals(kindServing), 12, "two at once, and one each second")
-		r.set(func() { r.standing.Fit = false })
-		r.pass(sec)
-		assert.Equal(t, signal{kind: kindServing, unfit: true}, r.lastSignal())
+		for _, fit := range []bool{false, true} {
+			r.pass(sec / 4)
+			r.set(func() { r.standing.Fit = fit })
+			assert.Equal(t, signal{kind: kindServing, unfit: !fit}, r.lastSignal(), "a change of its fitness is signalled at once")
+		}
 		r.down.Set(false)
 		r.pass(2 * sec)
 		before := len(r.seen().sent)
