@@ -24,7 +24,7 @@ func outbids(a, b station) bool {
 type splitBrain struct {
 	self, rival station // with their latest signals
 	forbidden   bool    // the keys do not allow the rival to have the address
-	keptConsul  bool    // this host has held the lock all along, and the rival has lost its session
+	keptConsul  bool    // this host has held the lock all along without a pause, and the rival has lost its session
 	confirmed   bool    // Consul has just confirmed this host's lock
 }
 

@@ -163,6 +163,23 @@ func TestHolderTellsARivalToGiveWay(t *testing.T) {
 	})
 }
 
+// A holder that was paused may not announce until Consul answers. If it stayed, clients would keep the rival's MAC.
+func TestPausedHolderYieldsToARivalWithoutASession(t *testing.T) {
+	for name, paused := range map[string]bool{"paused": true, "not paused": false} {
+		t.Run(name, func(t *testing.T) {
+			inRig(t, func(t *testing.T, r *rig) {
+				r.owns(true)
+				r.keys.Set(keysOf(heldBy("h2"), member(h1), member(h2)))
+				r.set(func() { r.standing.Certain = !paused })
+				r.outage()
+				r.hear(h3, signal{kind: kindServing, value: 1})
+				r.pass(sec)
+				assert.Equal(t, !paused, r.bound())
+			})
+		})
+	}
+}
+
 func TestHooksRunAgainAfterASplitBrain(t *testing.T) {
 	for name, tt := range map[string]struct {
 		after time.Duration
