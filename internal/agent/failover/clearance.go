@@ -69,6 +69,7 @@ type Takeover struct {
 // serves, it has the lock transferred there, or else asks that member to give way.
 // It returns nil if ctx ends, Consul does not answer, or an answer blocks the takeover. Close the Clearance.
 func AwaitClearance(ctx context.Context, e *Elector, t Takeover) *Clearance {
+	e.awaitOutsider(ctx)
 	c := &Clearance{
 		elector: e, messenger: messenger{elector: e}, previous: t.Previous, handover: t.Handover, blocks: t.Blocks,
 		signals: e.link.Wire.Signals(e.addr), claims: e.link.Wire.Listen(e.addr),

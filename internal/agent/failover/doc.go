@@ -11,6 +11,7 @@
 //	standby.go, bid.go       a standby watches the owner, and bids when the address stops answering
 //	standby_state.go         what a standby knows, and when it forgets each part
 //	owner.go, splitbrain.go  an owner signals that it serves; of two owners, one yields
+//	outsider.go              an unfit owner leaves the address to the only fit host, although that host lacks Consul
 //	program.go               tells another program on a member's host from that member's agent
 //	group.go                 keeps the addresses of a group on one host
 //	clearance.go             a new holder of the lock looks for a stand-in before it binds

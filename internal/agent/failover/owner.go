@@ -48,6 +48,7 @@ func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) tim
 	// checkLock would never use its keys.
 	silent := e.cluster.leaderSilent()
 	noConsul := e.cluster.lacksConsul(failing || s.Keeping || own.unfit && e.owner.signalledAt.IsZero())
+	signals := noConsul || s.Keeping || own.unfit && e.needsOutsider(s)
 	if err := e.checkLock(s, silent); err != nil {
 		e.address.GiveWay(ctx, err, false)
 		return interval
@@ -56,9 +57,9 @@ func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) tim
 		e.freeStoppedHolder(ctx)
 	}
 	switch wait := time.Until(e.owner.signalledAt.Add(e.cluster.period())); {
-	case !noConsul && !s.Keeping && failing:
+	case !signals && failing:
 		return interval
-	case !noConsul && !s.Keeping:
+	case !signals:
 		return idle
 	case wait > 0:
 		return min(wait, interval)
@@ -133,7 +134,7 @@ func (e *Elector) mustObey(s LocalState, said signal) bool {
 }
 
 // onOffer gives way to a fit member, if this host is not fit, or that member has the rest of the group. A holder that
-// Consul answers, even late, transfers the lock instead.
+// Consul answers, even late, transfers the lock instead, unless only an outsider is fit.
 func (e *Elector) onOffer(ctx context.Context, s LocalState, from station) {
 	keys, _ := e.cluster.locks.State()
 	if e.hearsAgain(ctx, keys) {
@@ -145,7 +146,7 @@ func (e *Elector) onOffer(ctx context.Context, s LocalState, from station) {
 		reason = leasestate.ErrApart
 	}
 	leaves := !fit || (groupNode != "" && groupNode == from.node)
-	if leaves && !vetoes(keys, e.name, from) && (s.Keeping || e.cluster.lacksConsul(true) && e.cluster.leaderSilent()) {
+	if leaves && !vetoes(keys, e.name, from) && (s.Keeping || e.needsOutsider(s) || e.cluster.lacksConsul(true) && e.cluster.leaderSilent()) {
 		e.address.GiveWay(ctx, fmt.Errorf("left to %s: %w", from.name(), reason), true)
 	}
 }

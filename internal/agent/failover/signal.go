@@ -11,8 +11,8 @@ import (
 // kind is what a signal says. The numbers are on the wire, and never change.
 //
 // Agents ignore a kind that they do not know. docs/internals/failover.md explains "bid" and "holding". The others are:
-//   - "serving" is sent by a keeper each second, and by an owner whose latest request to Consul has failed. It says whether
-//     the host wants to leave.
+//   - "serving" is sent by a keeper each second, by an owner whose latest request to Consul has failed, and by an unfit
+//     owner that only an outsider can relieve. It says whether the host wants to leave.
 //   - "offer" is sent by a fit standby that could prove a release, and has had no veto in this outage. The owner unbinds if
 //     it is unfit, or if that member has its group's first address. It stays if it would veto that member's bid.
 //   - "stopped" starts the bids at once. Each member waits for the better placed ones that are not known to be gone, and

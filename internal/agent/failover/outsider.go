@@ -1,0 +1,67 @@
+package failover
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// outsiderPeriods is how many periods may pass without a signal before an outsider counts as gone. One signal may get lost.
+const outsiderPeriods = 3
+
+// outsiders knows when an outsider was last heard. An outsider is a former member whose agent runs without Consul while other
+// hosts have it. The lock cannot go there, so it can get the address only by a bid. It is safe for concurrent use.
+type outsiders struct{ heardAt atomic.Pointer[time.Time] }
+
+// note records a signal if it is an outsider's. A standby without Consul polls an owner that sends no signals, and makes
+// offers to one that signals that it is unfit.
+func (o *outsiders) note(keys *leasestate.State, from station) {
+	if keys == nil || from.said.kind != kindPoll && from.said.kind != kindOffer {
+		return
+	}
+	if _, former := keys.Former[from.node]; former {
+		o.heardAt.Store(&from.at)
+	}
+}
+
+func (o *outsiders) heardWithin(d time.Duration) bool {
+	at := o.heardAt.Load()
+	return at != nil && time.Since(*at) < d
+}
+
+// hearsOutsider reports whether there is an outsider that can tell whether its service works. If only Consul checks that service,
+// the outsider still has an old result, and might take the address with a dead service. Any goroutine may call it.
+func (e *Elector) hearsOutsider(s LocalState) bool {
+	return s.LocalCheck && e.outsiders.heardWithin(outsiderPeriods*e.cluster.period())
+}
+
+// needsOutsider reports whether only an outsider could relieve this owner, because the lock has no fit member to go to. An owner
+// that wants to leave then signals and takes offers, as if it lacked Consul.
+func (e *Elector) needsOutsider(s LocalState) bool {
+	if !e.hearsOutsider(s) {
+		return false
+	}
+	keys, _ := e.cluster.locks.State()
+	to, ok := keys.Successor(e.name, e.cluster.locks.Node())
+	return !ok || keys.Members[to.Node].IsUnfit(e.name)
+}
+
+// awaitOutsider lets a fit outsider bid before an unfit holder of the lock signals, which would end all bids. The outsider may have
+// to wait out an earlier holder's signal, and may be the last in line. After a shorter wait the holder would bind the address and
+// give way again, without end. The wait does not depend on the members' fitness, because the lock often arrives before the keys
+// show that the previous owner is unfit.
+func (e *Elector) awaitOutsider(ctx context.Context) {
+	for began := time.Now(); ; {
+		if s := e.address.LocalState(); s.Fit || !e.hearsOutsider(s) {
+			return
+		}
+		keys, _ := e.cluster.locks.State()
+		turn := holderQuiet + bidDelay(0, len(keys.Contenders(e.name)), false, groupUndecided)
+		if time.Since(began) > turn || !clock.Sleep(ctx, positionDelay) {
+			return
+		}
+	}
+}
