@@ -79,8 +79,6 @@ type cluster struct {
 	rand  *rand.Rand
 	calm  bool // no fault is under way
 	exits []exit
-	// served is when the fitness of a service has changed last; 0: none ever has.
-	served time.Duration
 
 	failures violations
 }
@@ -132,6 +130,7 @@ func newCluster(seed uint64) *cluster {
 	drawFailover(seed, &base)
 	drawGroups(rand.New(rand.NewPCG(seed, 12)), &base)
 	drawPools(rand.New(rand.NewPCG(seed, 21)), &base)
+	drawLocalChecks(rand.New(rand.NewPCG(seed, 22)), &base)
 	// Large clusters take longer to simulate, and rarely find more.
 	hosts := pick(draw, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 7)
 	c := newClusterOf(seed, draw, base, hosts)

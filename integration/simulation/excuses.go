@@ -181,6 +181,11 @@ var excuses = []*excuse{
 		when:   "a service fails while the Consul agent that checks it is down",
 		covers: "those of that host that require it", bound: whileItLasts, manual: noBounds,
 	},
+	{
+		name: "no local check", down: situation.outsiderDistrusted,
+		when:   "the owner has Consul and its service fails, and all fit hosts lack Consul",
+		covers: "those whose services only Consul checks", bound: whileItLasts, manual: "docs/guides/outages.md#during-an-outage",
+	},
 
 	// Availability: the host check is slow, or does not declare the host dead.
 	// Only Consul notices the dead host then. A change of the ranking at that moment has the same effect.

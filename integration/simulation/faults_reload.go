@@ -81,10 +81,13 @@ func (c *cluster) removeVIP(cfg *config.Config, addr netip.Addr) {
 // reconfigureChecks has a check of a host ask for another service, or less patiently.
 func reconfigureChecks(c *cluster, f fault) func() {
 	return c.reconfigure(c.at(f), func(cfg *config.Config) {
-		if f.draw%2 == 0 {
-			cfg.Checks[0].Service = store.Service
-		} else {
+		switch {
+		case f.draw%2 != 0:
 			cfg.Checks[1].Fall = 1
+		case isLocal(cfg.Checks[0]):
+			cfg.Checks[0].Command = locally(store).Command
+		default:
+			cfg.Checks[0].Service = store.Service
 		}
 	})
 }

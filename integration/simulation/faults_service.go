@@ -23,7 +23,7 @@ func (h *host) killService(name string) (revive func()) {
 		h.cluster.mu.Lock()
 		defer h.cluster.mu.Unlock()
 		h.dead[name] = reason
-		h.cluster.served = h.cluster.log.elapsed()
+		h.served = h.cluster.log.elapsed()
 		h.cluster.log.add(h.name, "service %s: %q", name, reason)
 	}
 	set("the service is dead")

@@ -66,14 +66,16 @@ func (h *host) followHandicaps() {
 			h.handicaps.lonely = now
 		}
 	})
-	if !h.runs() || !answers || frozen { // the checks keep their results
+	if !h.runs() {
 		return
 	}
 	if h.handicaps.process != h.process {
 		h.handicaps.process, h.handicaps.services = h.process, map[string]flapping{}
 	}
 	for _, name := range []string{web.Service, store.Service} {
-		h.handicaps.services[name] = h.handicaps.services[name].after(now, h.failure(name) != "")
+		if answers && !frozen || h.probes(name) { // else the check keeps its result
+			h.handicaps.services[name] = h.handicaps.services[name].after(now, h.failure(name) != "")
+		}
 	}
 }
 

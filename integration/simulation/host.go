@@ -58,6 +58,7 @@ type host struct {
 	booted    time.Duration     // when its power returned last
 	standing  bool              // the whole machine stands still
 	dead      map[string]string // by service: why it is not fit; empty: it is
+	served    time.Duration     // when the fitness of one of its services has changed last; 0: never
 	broken    string            // a service that never works; empty: none
 	powerless bool
 	handicaps handicaps
@@ -171,7 +172,7 @@ func (p *process) run(ctx context.Context, cfg *config.Config) {
 		Priority:  p.priority,
 		Restart:   p.restart,
 		Exit:      p.exit,
-	}, agent.Machine{Host: p.machine, OpenWire: p.machine.openWire, Program: p.diary.run, Now: p.now, Loops: p.loops})
+	}, agent.Machine{Host: p.machine, OpenWire: p.machine.openWire, Program: p.runProgram, Now: p.now, Loops: p.loops})
 	p.stop(nil)
 	close(p.done)
 	p.machine.close()

@@ -146,17 +146,17 @@ func (o *outages) knows(h *host) bool {
 // canStandIn reports whether a host must take an address over without Consul: it knows the keys and its services'
 // health, and has a witness.
 func (c *cluster) canStandIn(h *host, addr netip.Addr) bool {
-	return c.outages.inEffect(addr) && c.outages.knows(h) && c.hasWitness(h) && !c.healthUnknown(h)
+	return c.outages.inEffect(addr) && c.outages.knows(h) && c.hasWitness(h) && !c.healthUnknown(h, addr)
 }
 
-// healthUnknown reports a limit: a service may have changed since the Consul agent that checks it has stopped, or the
-// host has booted without that agent.
-func (c *cluster) healthUnknown(h *host) bool {
+// healthUnknown reports a limit: a service of a host has changed since the Consul agent that checks it for an address
+// has stopped, or the host has booted without that agent.
+func (c *cluster) healthUnknown(h *host, addr netip.Addr) bool {
 	runs, _ := h.consul.Runs()
 	informed := c.outages.informed(h)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !runs && max(c.served, h.reloaded, h.booted) > informed
+	return !runs && (h.served > informed && h.asksConsul(addr) || max(h.reloaded, h.booted) > informed)
 }
 
 // needsNoConsul reports whether an outage must not end any process.

@@ -108,6 +108,7 @@ var showings = []showing{
 		defer owner.killService(web.Service)()
 		time.Sleep(outlasts)
 	}},
+	{"no local check", 2, withFailover, ownerFailsBesideAnOutsider},
 	{"silent before", 2, nil, func(s script, owner *host) {
 		for range 5 {
 			s.suffers("frames filtered", s.owner(), 3*sec)

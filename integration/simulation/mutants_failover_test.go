@@ -33,4 +33,22 @@ var failoverMutations = []mutation{
 		"		e.onOffer(ctx, s, from)\n", "",
 		"is down", "long outage and owners",
 	},
+	{
+		"an unfit owner with Consul ignores a standby without it",
+		failoverDir + "outsider.go",
+		"return s.LocalCheck &&", "return false &&",
+		"is down", "TestOutsiderIsOwed",
+	},
+	{
+		"an owner trusts the old result of a standby without Consul",
+		failoverDir + "outsider.go",
+		"return s.LocalCheck &&", "return true &&",
+		"has taken the address", "TestOutsiderNeedsALocalCheck",
+	},
+	{
+		"an unfit holder waits only a second for an outsider",
+		failoverDir + "outsider.go",
+		"time.Since(began) > turn", "time.Since(began) > min(turn, time.Second)",
+		"the outsider does not serve|the address moves", "TestOutsider",
+	},
 }

@@ -30,6 +30,7 @@ var options = append([]option{
 	{"strict", anyVIP(func(v config.VIP) bool { return v.Takeover == config.TakeoverStrict })},
 	{"preempt", anyVIP(func(v config.VIP) bool { return v.PreemptDelay > 0 })},
 	{"checks", anyVIP(func(v config.VIP) bool { return len(v.Require) > 0 })},
+	{"local check", func(c *cluster) bool { return slices.ContainsFunc(c.base.Checks, isLocal) }},
 	{"release if none is fit", anyVIP(func(v config.VIP) bool { return v.WhenNoneFit == config.NoneFitRelease })},
 	{"no exit", anyVIP(func(v config.VIP) bool { return v.OnLoss == config.LossContend || v.OnConflict != config.ConflictExit })},
 	{"no host check", anyVIP(func(v config.VIP) bool { return v.HostCheck.Misses == 0 })},

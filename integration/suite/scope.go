@@ -90,6 +90,7 @@ var longScripts = []string{
 	"TestManyHosts",
 	"TestMutationsFit",
 	"TestOnlyFitHostKeepsTheAddressWithoutConsul",
+	"TestOutsider",
 	"TestPowerCut",
 	"TestRackReturns",
 	"TestReplacedOwnerReturns",
