@@ -62,6 +62,7 @@ var gateLabTests = []string{
 	"TestHooks", "TestReloadOfChecksAndHooks", "TestPool",
 	"TestReloadRefused", "TestDrain", "TestMove", "TestDoctor", "TestHistory", "TestImportedInstance", "TestSecondOwnerIsReported",
 	"TestConsulRestart", "TestAgentRestart", "TestKeepThroughOutage", "TestFailoverOfTheLeader", "TestFailoverDuringAnOutage",
+	"TestServiceDiesBesideAnOutsider",
 	"TestWaitBesideKeepalived", "TestGroupMovesAsOne", "TestCarrierLost", "TestPreempt",
 
 	// Each of these has found a fault of the program.
