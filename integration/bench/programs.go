@@ -64,7 +64,7 @@ func find(name string) string {
 
 // machine describes the machine and the programs that were measured.
 type machine struct {
-	consulVIP, consul, keepalived, goVersion, kernel string
+	consulVIP, consul, keepalived, kernel string
 
 	cores    int
 	memoryGB int
@@ -73,7 +73,7 @@ type machine struct {
 
 // describe asks the programs and the kernel for their versions.
 func describe(ctx context.Context, provided lab.Programs, p programs) (machine, error) {
-	m := machine{goVersion: runtime.Version(), cores: runtime.NumCPU(), date: time.Now().UTC().Format(time.DateOnly)}
+	m := machine{cores: runtime.NumCPU(), date: time.Now().UTC().Format(time.DateOnly)}
 	for _, program := range []struct {
 		version *string
 		args    []string

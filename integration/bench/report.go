@@ -2,14 +2,20 @@ package main
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
 // report returns the complete page in Markdown.
 func report(m machine, o options, found findings) string {
-	return intro + found.failures.section() + found.serviceSection() + found.tutorialSection() + found.hostSection() +
-		found.fleets.section() + found.scale.section() + found.pools.section() + labSection.heading() + labText + conditions(m, o)
+	page := intro + found.failures.section() + found.serviceSection() + found.tutorialSection() + found.hostSection() +
+		found.fleets.section() + found.scale.section() + found.pools.section()
+	var runs string
+	for _, s := range sections {
+		if s.in(page) != "" {
+			runs += s.run(m, o)
+		}
+	}
+	return page + describeLab(m, runs)
 }
 
 // hostSection returns the section on what an agent costs its host.
@@ -64,29 +70,15 @@ func (rs results) doubles() string {
 	return fmt.Sprintf(doubleText, len(where(runs, func(r result) bool { return r.double > 0 })), len(runs))
 }
 
-// conditions returns the table of what the figures were measured with.
-func conditions(m machine, o options) string {
-	rows := [][2]string{
-		{"date", m.date},
-		{"command", "`" + strings.ReplaceAll(o.command(), "|", `\|`) + "`"},
-		{"consul-vip", m.consulVIP},
-		{"Consul", m.consul},
-		{"keepalived", m.keepalived},
-		{"Go", m.goVersion},
-		{"Linux", m.kernel},
-		{"machine", fmt.Sprintf("%d cores, %d GB of memory", m.cores, m.memoryGB)},
-	}
-	var b strings.Builder
-	b.WriteString("| | |\n| --- | --- |\n")
-	for _, r := range rows {
-		fmt.Fprintf(&b, "| %s | %s |\n", r[0], r[1])
-	}
-	return b.String()
+// describeLab returns the section that says what the figures were measured with. runs are the rows of the sections.
+func describeLab(m machine, runs string) string {
+	return labSection.heading() + labText + "| section | date | version | machine | arguments |\n| --- | --- | --- | --- | --- |\n" + runs +
+		fmt.Sprintf("\n| Consul | keepalived | memory |\n| --- | --- | --- |\n| %s | %s | %d GB |\n", m.consul, m.keepalived, m.memoryGB)
 }
 
-// command is the command line that measures the same again.
-func (o options) command() string {
-	text := fmt.Sprintf("go run ./integration/bench -bin bin/consul-vip -n %d -stops %d", o.n, o.stops)
+// arguments are those with which this program measures the same again.
+func (o options) arguments() string {
+	text := fmt.Sprintf("-n %d -stops %d", o.n, o.stops)
 	if len(o.sections) > 0 {
 		text += fmt.Sprint(" -sections ", o.sections)
 	}

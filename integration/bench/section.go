@@ -69,17 +69,33 @@ func (l *sectionList) Set(names string) error {
 // wants reports whether the command line names a section, or none.
 func (o options) wants(s section) bool { return len(o.sections) == 0 || slices.Contains(o.sections, s) }
 
-// rewrite returns an old page with the sections that a run has measured. Each of these says
-// which run that was.
+// rewrite returns an old page with the sections that a run has measured, and with their rows in the table of runs.
 func rewrite(old string, m machine, o options, found findings) string {
 	fresh := report(m, o, found)
 	page, _, _ := strings.Cut(old, headingMark)
+	var runs string
 	for _, s := range sections {
+		from := old
 		if o.wants(s) {
-			page += s.in(fresh) + fmt.Sprintf(laterText, m.date, m.consulVIP, m.kernel, m.cores, o.command())
-		} else {
-			page += s.in(old)
+			from = fresh
+		}
+		page, runs = page+s.in(from), runs+s.runIn(from)
+	}
+	return page + describeLab(m, runs)
+}
+
+// run returns the section's row in the table of runs.
+func (s section) run(m machine, o options) string {
+	return fmt.Sprintf("| %s | %s | %s | Linux %s, %d cores | `%s` |\n",
+		s.title, m.date, m.consulVIP, m.kernel, m.cores, strings.ReplaceAll(o.arguments(), "|", `\|`))
+}
+
+// runIn returns that row as a page has it, or "".
+func (s section) runIn(page string) string {
+	for line := range strings.Lines(labSection.in(page)) {
+		if strings.HasPrefix(line, "| "+s.title+" |") {
+			return line
 		}
 	}
-	return page + labSection.in(old)
+	return ""
 }

@@ -34,8 +34,8 @@ func TestRewriteKeepsOtherSections(t *testing.T) {
 	require.Contains(t, hostSection.in(page), "1.11 (1)")
 	page = rewrite(page, machine{consulVIP: "run 3"}, o, findings{rest: atRest(2.22)})
 	require.Contains(t, hostSection.in(page), "2.22 (1)")
-	require.Contains(t, hostSection.in(page), "run 3")
-	require.Contains(t, hostSection.in(page), "-sections host`")
-	require.Equal(t, old, strings.Replace(page, hostSection.in(page), "", 1))
+	require.Regexp(t, "run 3.*-sections host`", hostSection.runIn(page))
+	require.Contains(t, poolSection.runIn(page), "run 1")
+	require.Equal(t, old, strings.NewReplacer(hostSection.in(page), "", hostSection.runIn(page), "").Replace(page))
 	require.NotContains(t, page, "run 2")
 }

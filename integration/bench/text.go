@@ -9,11 +9,6 @@ it in [a lab on one machine](#the-lab), by [this method](../internals/benchmark-
 "median / maximum (number of runs)"; equal figures appear once. The time after "keepalived" is the interval of its adverts.
 `
 
-const laterText = `
-This section is from another run than [the rest](#the-lab): %s, %s, Linux %s, %d cores,
-` + "`%s`" + `.
-`
-
 const failuresText = `
 A figure is the client's longest time without an answer, in milliseconds. "No answer" means none within %d s, and a dash
 that the case is not measured. "Two owners" means that two hosts answer for the address, without a time if they still
@@ -37,6 +32,7 @@ const framesText = `These are the most ARP frames, or pings, that a host with on
 `
 
 const labText = `
-The hosts are network namespaces on one machine, so add the latency of a real network.
+The hosts are network namespaces on one machine, so add the latency of a real network. The command of each section was
+` + "`go run ./integration/bench -bin bin/consul-vip`" + ` with these arguments:
 
 `

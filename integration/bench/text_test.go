@@ -14,9 +14,8 @@ import (
 // prose returns the paragraphs of a page without what depends on the run.
 func prose(page string) (paragraphs []string) {
 	figures := regexp.MustCompile(`\d[\d.]*( / [\d.]+)?`)
-	later, _, _ := strings.Cut(strings.TrimSpace(laterText), "%")
 	for p := range strings.SplitSeq(page, "\n\n") {
-		if !strings.HasPrefix(p, "|") && !strings.HasPrefix(p, later) {
+		if !strings.HasPrefix(p, "|") {
 			paragraphs = append(paragraphs, figures.ReplaceAllString(p, "N"))
 		}
 	}
