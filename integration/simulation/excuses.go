@@ -184,7 +184,7 @@ var excuses = []*excuse{
 	{
 		name: "no local check", down: situation.outsiderDistrusted,
 		when:   "the owner has Consul and its service fails, and all fit hosts lack Consul",
-		covers: "those whose services only Consul checks", bound: whileItLasts, manual: "docs/guides/outages.md#during-an-outage",
+		covers: "those whose services only Consul checks", bound: whileItLasts, manual: noBounds,
 	},
 
 	// Availability: the host check is slow, or does not declare the host dead.
