@@ -313,7 +313,7 @@ var excuses = []*excuse{
 	{
 		name: "history: ranking first", entry: falsehood.ranked,
 		when:   "the cause is ranking, which may move an address during any fault",
-		covers: "those with preempt or a group", bound: whileItLasts, manual: "docs/reference/commands.md#causes-of-moves",
+		covers: "those with preempt or a group", bound: whileItLasts, manual: "docs/reference/commands.md#history",
 	},
 	{
 		name: "history: answering switch", entry: falsehood.hiddenBySwitch,
