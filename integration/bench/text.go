@@ -32,7 +32,7 @@ const framesText = `These are the most ARP frames, or pings, that a host with on
 `
 
 const labText = `
-The hosts are network namespaces on one machine, so add the latency of a real network. The command of each section was
+The hosts are network namespaces on one machine, so add the latency of a real network. The command was
 ` + "`go run ./integration/bench -bin bin/consul-vip`" + ` with these arguments:
 
 `
