@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -35,48 +37,47 @@ func (s *tutorial) steady(n int) *lab.Host {
 	return s.Owner()
 }
 
-// TestNomadPoolTutorial follows the tutorial with the real Traefik.
+// TestNomadPoolTutorial follows the page with the real Traefik and the job of the ingress tutorial. Then it stops and kills Traefik.
 func TestNomadPoolTutorial(t *testing.T) {
 	traefik := scene.Program(t, lab.Traefik)
 	s := newTutorial(t, "guides/pools.md#Run a job with a tag")
-	s.env = append(s.env, "NOMAD_VAR_traefik="+traefik)
-	s.NoError(os.WriteFile(filepath.Join(s.dir, "traefik.nomad.hcl"), []byte(s.files[0]), 0o644))
+	blocks := codeBlocks(t, "start/ingress.md#1. Run Traefik")
+	job := slices.IndexFunc(blocks, func(b codeBlock) bool { return strings.HasPrefix(b.text, "# traefik.nomad.hcl\n") })
+	s.NotEqual(-1, job, "the ingress tutorial lacks Traefik's job")
+	tagged := strings.NewReplacer("/usr/local/bin/traefik", traefik, "service {", "service {\n"+s.files[0]).Replace(blocks[job].text)
+	s.NoError(os.WriteFile(filepath.Join(s.dir, "traefik.nomad.hcl"), []byte(tagged), 0o644))
 	t.Cleanup(func() { // after a failure
 		_, _ = s.nomad.Run(context.Background(), "job", "stop", "-purge", "-no-shutdown-delay", "traefik")
 	})
 	for _, h := range s.Servers {
 		s.Await(traefikScene{s.jobScene}.portFree(h, 80))
+		s.Await(traefikScene{s.jobScene}.portFree(h, 8082))
 	}
 
 	s.next("echo 'pool")
 	s.next("consul-vip job", "vip.hcl", "vip.hcl -binary="+s.ConsulVIP)
 	s.Holds(s.Addresses.Unbound())
 	s.next("nomad job run traefik")
-	s.steady(2)
+	owner := s.steady(len(s.Servers))
 	s.Equal("OK", s.next("curl"))
 	s.Regexp(`10.77.0.100 +held .* traefik`, s.next("consul-vip status"))
 
-	visits, stop := visit(s.Scene, s.Client, fmt.Sprintf("http://%s/ping", s.VIP))
-	s.next("nomad job run -var log_level")
-	owner := s.steady(2)
-	node, err := s.nomad.NodeID(owner)
+	visits, stop := visit(s.Scene, s.Client, fmt.Sprintf("http://%s:8082/ping", s.VIP))
+	a, err := s.nomad.Allocation("traefik", "traefik", owner)
 	s.NoError(err)
-	t.Cleanup(func() { _, _ = s.nomad.Run(context.Background(), "node", "drain", "-disable", "-yes", node) }) // after a failure
-	s.next("nomad node drain -enable", "NODE", node)
-	s.NotEqual(owner.Name, s.steady(2).Name)
-	s.next("nomad node drain -disable", "NODE", node)
-	s.next("nomad job scale")
-	owner = s.steady(3)
+	s.operate("alloc", "stop", a.ID)
+	s.TakenOver(owner)
+	owner = s.steady(len(s.Servers) - 1) // Nomad does not replace a stopped allocation of a system job
 	stop()
 	t.Logf("%d answers, at most %v apart", visits.answers, visits.gap)
 	s.Zero(visits.refused, "refused connections")
 	s.Less(visits.gap, scene.LongestGap, "time without an answer")
 
-	a, err := s.nomad.Allocation("traefik", "traefik", owner)
+	a, err = s.nomad.Allocation("traefik", "traefik", owner)
 	s.NoError(err)
-	s.next("nomad alloc signal", "ALLOC", a.ID)
+	s.operate("alloc", "signal", "-s", "SIGKILL", a.ID)
 	s.TakenOver(owner)
-	s.next("nomad job stop")
+	s.operate("job", "stop", "-purge", "traefik")
 	s.Await(s.Addresses.Unbound())
 	s.Empty(s.commands, "commands of the tutorial that were not run")
 }
