@@ -113,9 +113,8 @@ func TestEveryPageIsListed(t *testing.T) {
 	files := sourceTree(t)
 	index := files.links("docs/index.md")
 	isPage := regexp.MustCompile(`^docs/((?:start|guides|recipes|reference|internals)/.*\.md)$`)
-	for name, text := range files {
-		isPointer := strings.HasPrefix(text, "This page has moved to ") // see TestReleasedLinks
-		if page := isPage.FindStringSubmatch(name); page != nil && !isPointer {
+	for name := range files {
+		if page := isPage.FindStringSubmatch(name); page != nil {
 			assert.Contains(t, index, name, "the index")
 			assert.Contains(t, files["packaging/site/mkdocs.yml"], ": "+page[1]+"\n", "the site's menu")
 		}
