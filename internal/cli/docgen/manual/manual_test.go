@@ -67,6 +67,15 @@ consul\-vip \(aqx\(aq \e
 `, r.String())
 }
 
+func TestLinkToAnotherSiteKeepsItsURL(t *testing.T) {
+	for source, want := range map[string]string{
+		"[noodle](https://github.com/passcod/noodle)": "noodle (https://github.com/passcod/noodle)",
+		"[the RFC](https://example.com/5227#top)":     "the RFC (https://example.com/5227#top)",
+	} {
+		require.Equal(t, want, inline(source).String())
+	}
+}
+
 func TestCommandPage(t *testing.T) {
 	s := Sources{Program: page, Common: []string{"token"}, Commands: []usage.Command{{
 		Name: "move", Synopsis: "Move it", Usage: "move ADDRESS [-to=NODE]",

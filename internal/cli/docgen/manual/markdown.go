@@ -117,8 +117,12 @@ func inline(source string) (t text) {
 }
 
 // link is the text of a link. A text that is the name of a file becomes the name that the
-// reader can find: that of a manual page, or the path in the repository.
+// reader can find: that of a manual page, or the path in the repository. A link to another site
+// also shows its URL.
 func link(label, target string) text {
+	if strings.Contains(target, "://") {
+		return append(inline(label), span{roman, " ("}, span{italic, target}, span{roman, ")"})
+	}
 	target, _, _ = strings.Cut(target, "#")
 	if path.Base(label) != path.Base(target) {
 		return inline(label)
