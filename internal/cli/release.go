@@ -40,6 +40,7 @@ func (c *releaseCommand) Help() string {
     consul lock consul-vip/10.77.0.100 COMMAND
     consul-vip unpin 10.77.0.100
 
+  Run the last command even if "consul lock" fails, or the address stays down.
   A "consul lock" that is already waiting gets the lock as soon as it is free.
 
   It needs write access to these keys, and read access to the other keys.

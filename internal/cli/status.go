@@ -57,7 +57,8 @@ func (c *statusCommand) Help() string {
 
   An address has two owners if a member serves it while another program, such as
   keepalived, has it on another member, on an interface other than lo. To find a
-  second owner that is no member, run "consul-vip doctor" on the owner.
+  second owner that is no member, run "consul-vip doctor" on a standby, not on
+  the owner.
 
   Exit codes: 0 every address has one owner, 1 an address has none or two, or
   failure, 2 usage. With -watch: 0 stopped. With -local: 0 the agent responded,
