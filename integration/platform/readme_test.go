@@ -1,7 +1,6 @@
 package platform
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -81,12 +80,35 @@ func (r *recipe) usesTheLock(b *scene.System) {
 	r.shows(read, b)
 	r.Await(r.prints(b, read[0].command, `"node":"`+r.Owner().Name+`"`))
 
-	commands := strings.Split(strings.TrimSpace(r.page.next("consul-vip release -hold")), "\n")
-	r.Len(commands, 2)
-	r.does(b, commands[0])
-	r.Await(r.Addresses.Unbound())
-	b.Does("systemd-run", "--unit=terminal", "--property=KillSignal=SIGINT", "bash", "-c", commands[1])
-	r.Await(r.ServesAll(b.Host))
+	r.borrows(b, r.page.next("consul-vip release -hold"))
+}
+
+// borrows serves the address with the README's commands, and gives it back as by Ctrl-C.
+func (r *recipe) borrows(b *scene.System, commands string) {
+	r.T.Helper()
+	interrupt := r.inForeground(b, commands)
 	r.Await(r.prints(b, "consul-vip status || true", `10.77.0.100 +foreign`))
-	b.Does("systemctl", "stop", "terminal")
+	r.Await(r.ServesAll(b.Host))
+	interrupt()
+	r.Owner()
+}
+
+// TestFailedLockBringsTheAddressBack runs the README's consul lock with a token that may move addresses, but may not create a session.
+func TestFailedLockBringsTheAddressBack(t *testing.T) {
+	t.Parallel()
+	r := bootRecipe(t, openPage(t, readme+"#An ordinary Consul lock"), lab.ClusterConfig{Token: scene.ManagementToken})
+	r.page.next("$ consul kv get") // TestQuickStart runs it
+	commands := r.page.next("consul-vip release -hold")
+	r.startsAgentsWithTokens(`vip "10.77.0.100" {}`)
+	b := r.standbyOf(r.allContend())
+
+	_, token := (&scene.Access{Scene: r.Scene}).Grant(scene.Example(t, "status-policy.hcl") + `
+key_prefix "consul-vip/" { policy = "write" }
+agent_prefix "" { policy = "read" }`)
+	r.env = []string{"CONSUL_HTTP_TOKEN=" + token.SecretID}
+	r.Regexp(`(?s)no node takes it.*failed to create session.*Permission denied.*no longer pinned`, r.does(b, "exec 2>&1\n"+commands))
+	r.Owner()
+
+	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + hostToken}
+	r.borrows(b, commands)
 }
