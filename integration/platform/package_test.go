@@ -88,17 +88,35 @@ func stopsAndStartsConsul(b *scene.System) string {
 func TestPackageOverARelease(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
-	scene.Tries(t, installsOverARelease)
+	scene.Tries(t, func(t *testing.T) { installsOverARelease(t, "") })
 }
 
-func installsOverARelease(t *testing.T) {
+// TestPackageOverAReleaseWithDropIns does the same on hosts that have a drop-in of the examples.
+func TestPackageOverAReleaseWithDropIns(t *testing.T) {
+	t.Parallel()
+	needsDebian(t)
+	for _, name := range []string{"see-processes.conf", "without-sandbox.conf"} {
+		scene.RunTries(t, name, func(t *testing.T) { installsOverARelease(t, name) })
+	}
+}
+
+// installsOverARelease takes the name of a drop-in, or "" for none.
+func installsOverARelease(t *testing.T, example string) {
 	old := releases.Last().Version
 	debs := map[string]string{"/old.deb": scene.ReleasedFile(t, releases.Commit(old), "deb"), "/new.deb": releaseFile(t, "*.deb")}
 	s := scene.New(t)
 	b1, b2 := bootDebian(s, s.Servers[0], debs), bootDebian(s, s.Servers[1], debs)
 	for _, b := range []*scene.System{b1, b2} {
 		dpkg(b, "--install", "/old.deb")
-		writeEtc(b, s.HCL(scene.ByDefault))
+		hcl := s.HCL(scene.ByDefault)
+		if example != "" {
+			write(b, dropIns+example, scene.Example(t, example))
+			b.Does("systemctl", "daemon-reload")
+			c := scene.ByDefault
+			c.VIP = `require = ["journal"]` + "\n" + `when_none_fit = "release"` // so the address needs the drop-in
+			hcl = s.HCL(c) + "check \"journal\" {\nprocess = \"systemd-journald\"\n}\n"
+		}
+		writeEtc(b, hcl)
 		b.Does("sh", "-c", fmt.Sprintf("echo CONSUL_VIP_VIP_PRIORITY=%d >>/etc/default/consul-vip", editedPriority))
 		b.Does("systemctl", "start", scene.Unit)
 		runs(b, old)
@@ -106,10 +124,14 @@ func installsOverARelease(t *testing.T) {
 	}
 	s.RestartClient()
 	s.Await(s.OwnedBy(b1.Host))
-	session := s.Store.Session()
+	session, events := s.Store.Session(), s.Addresses.Monitor(b1.Host)
 	b1.Adopts(func() { upgrades(b1) }, b1.Logs("address adopted"))
 	upgrades(b2)
+	if example != "" {
+		s.Await(checksAre(b1, map[string]bool{"journal": true}))
+	}
 	s.Equal(session, s.Store.Session())
+	s.Holds(scene.Removed(events, s.VIP, false))
 	s.Traffic.Seen(b1.Host)
 	s.Traffic.NoLongGap()
 }
