@@ -12,9 +12,6 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// hostToken is where the manual stores the token of a host's agent.
-const hostToken = "/etc/consul-vip.token"
-
 // TestForcedAddress forces the address onto a standby while Consul has no quorum, and ends that when the quorum is back.
 // Two hosts may answer only until the owner has yielded.
 func TestForcedAddress(t *testing.T) {
@@ -59,13 +56,13 @@ func (r *recipe) startsAgentsWithTokens(hcl string) {
 	r.T.Helper()
 	for _, b := range r.systems {
 		_, token := (&scene.Access{Scene: r.Scene}).Grant(scene.HostPolicy(r.T.T, b.Host))
-		write(b, hostToken, token.SecretID)
+		write(b, tokenFile, token.SecretID)
 		write(b, "/etc/consul-vip/vip.hcl", hcl)
 		write(b, "/etc/systemd/system/"+scene.Unit+".d/token.conf",
-			"[Service]\nLoadCredential=token:"+hostToken+"\nEnvironment=CONSUL_HTTP_TOKEN_FILE=%d/token\n")
+			"[Service]\nLoadCredential=token:"+tokenFile+"\nEnvironment=CONSUL_HTTP_TOKEN_FILE=%d/token\n")
 		r.does(b, "systemctl daemon-reload; systemctl start consul-vip")
 	}
-	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + hostToken}
+	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + tokenFile}
 }
 
 // standbyOf returns the system of another host than the owner.

@@ -109,6 +109,6 @@ agent_prefix "" { policy = "read" }`)
 	r.Regexp(`(?s)no node takes it.*failed to create session.*Permission denied.*no longer pinned`, r.does(b, "exec 2>&1\n"+commands))
 	r.Owner()
 
-	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + hostToken}
+	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + tokenFile}
 	r.borrows(b, commands)
 }
