@@ -62,13 +62,12 @@ var gateLabTests = []string{
 	"TestHooks", "TestReloadOfChecksAndHooks", "TestPool",
 	"TestReloadRefused", "TestDrain", "TestMove", "TestDoctor", "TestHistory", "TestImportedInstance", "TestSecondOwnerIsReported",
 	"TestConsulRestart", "TestAgentRestart", "TestKeepThroughOutage", "TestFailoverOfTheLeader", "TestFailoverDuringAnOutage",
-	"TestServiceDiesBesideAnOutsider",
 	"TestWaitBesideKeepalived", "TestGroupMovesAsOne", "TestCarrierLost", "TestPreempt",
 
 	// Each of these has found a fault of the program.
 	"TestResetOfAllClients", "TestLockFiltered", "TestPausedWithoutLeader", "TestConsulSlow", "TestNoDescriptorsLeft",
 	"TestLogNotWritten", "TestLittleMemory", "TestNewNodeID", "TestWaitBesideALostCarrier",
-	"TestRouteComesBack",
+	"TestRouteComesBack", "TestServiceDiesBesideAnOutsider", "TestOwnerPausesBesideAnOutsider",
 }
 
 // longScripts are the tests of the simulation that need a processor for 2 s or more. They are not in the core, whose
