@@ -21,7 +21,7 @@ func checkedLocally() config.Config {
 }
 
 // TestOutsider lets the owner's service die while the only other host with a living service has no Consul. The address goes
-// there, and stays. That host may be far back in line, or may just have heard an unfit member take the lock.
+// there, and stays. That host is the last in line, so with many hosts its turn to bid comes after more than a second.
 func TestOutsider(t *testing.T) {
 	for name, hosts := range map[string]int{"two hosts": 2, "three hosts": 3, "fourteen hosts": 14} {
 		t.Run(name, func(t *testing.T) {
@@ -29,11 +29,10 @@ func TestOutsider(t *testing.T) {
 				s := newScript(t, seed, checkedLocally(), hosts)
 				s.perform(func() {
 					owner := s.owner()
-					others := s.hostsWhere(func(h *host) bool { return h != owner })
-					outsider := others[len(others)-1]
+					outsider := s.withLastInLine(owner)[1]
 					outsider.consul.Leave()
 					defer outsider.startConsulAgent()
-					for _, h := range others[:len(others)-1] {
+					for _, h := range s.hostsWhere(func(h *host) bool { return h != owner && h != outsider }) {
 						defer h.killService(web.Service)()
 					}
 					time.Sleep(5 * sec)
