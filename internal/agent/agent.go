@@ -134,7 +134,7 @@ type Machine struct {
 	// Connections serves reset_connections. If it is nil, the key has no effect.
 	Connections vip.Connections
 	// Program runs the commands of hooks and checks. Nil: [command.Run].
-	Program hook.Program
+	Program command.Program
 	// Now reads a clock that continues while the machine is suspended. The default is CLOCK_BOOTTIME.
 	Now func() time.Duration
 }
@@ -237,7 +237,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 		requests: make(chan chan<- inspection), ended: make(chan struct{}),
 	}
 	a.services = serviceChecks{
-		log: a.log, background: a.background, program: health.Program(m.Program), consul: o.Services, acl: o.ServicesACL,
+		log: a.log, background: a.background, program: m.Program, consul: o.Services, acl: o.ServicesACL,
 		previousResult: a.previousResult, running: map[string]*serviceCheck{}, changed: latest.NewWake(),
 	}
 	a.pools = pools{

@@ -87,13 +87,10 @@ func (e Event) category() category {
 	return ownership
 }
 
-// Program runs a command. [command.Run] implements it.
-type Program func(ctx context.Context, args, env []string) command.Result
-
 // Runner runs hooks. Create it with New. Its methods are safe for concurrent use.
 type Runner struct {
 	log        hclog.Logger
-	program    Program
+	program    command.Program
 	programSem chan struct{} // semaphore of maxPrograms
 	posted     latest.Wake
 	finished   latest.Latest[struct{}] // set when a worker has run out of jobs
@@ -109,7 +106,7 @@ type Runner struct {
 }
 
 // New returns a Runner without hooks. It runs nothing until Run is called.
-func New(log hclog.Logger, program Program) *Runner {
+func New(log hclog.Logger, program command.Program) *Runner {
 	return &Runner{
 		log: log, program: program, programSem: make(chan struct{}, maxPrograms), posted: latest.NewWake(),
 		former: map[netip.Addr][]config.Hook{}, served: map[netip.Addr]bool{}, queues: map[subject]*queue{}, runs: map[string]Runs{},

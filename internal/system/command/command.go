@@ -40,6 +40,9 @@ type Result struct {
 	Left <-chan struct{}
 }
 
+// Program runs a command. [Run] implements it, and the simulation has its own.
+type Program func(ctx context.Context, args, env []string) Result
+
 // Run runs a program with its arguments in a session of its own, which is killed
 // when ctx ends, and after the program's end. It returns soon after the end of ctx in any case. It may
 // look for the program in PATH. Env is the program's environment; nil: that of this process.

@@ -27,14 +27,11 @@ const maxBody = 64 << 10
 // is fit, and else an error whose text is the reason.
 type checker func(ctx context.Context) error
 
-// Program runs a command. [command.Run] implements it.
-type Program func(ctx context.Context, args, env []string) command.Result
-
 // errNoResult means that a run counts neither as a success nor as a failure.
 var errNoResult = errors.New("no result")
 
 // newChecker returns the checker for a check's target. s is for a service of Consul's, and run for a command.
-func newChecker(c config.Check, s *consulService, run Program) checker {
+func newChecker(c config.Check, s *consulService, run command.Program) checker {
 	switch {
 	case c.HTTP != "":
 		return httpChecker(c)
@@ -188,7 +185,7 @@ var errUnkillable = errors.New("an earlier run hangs, and cannot be killed")
 
 // commandChecker runs a program. While the process of an earlier run cannot be killed, it fails
 // without starting another.
-func commandChecker(run Program, args []string) checker {
+func commandChecker(run command.Program, args []string) checker {
 	var hung <-chan struct{} // closed when that process ends; nil if there is none
 	return func(ctx context.Context) error {
 		select {
