@@ -19,7 +19,7 @@ type Drained struct {
 	// others took them.
 	Moved []Outcome
 	// Kept are the addresses that it still holds, because no other member can take
-	// them, or only one that is less fit.
+	// them, or only one that is less fit. With ErrPending they include those that have not moved yet.
 	Kept []Kept
 	// Others are the other members.
 	Others []string
@@ -32,14 +32,14 @@ type Kept struct{ VIP, Why string }
 
 // Drain tells the agent called node to transfer every address and to contend
 // for none, until Undrain. It waits until the node holds only addresses that no
-// other member can take. A node that is not a member can be drained as well. The
-// error is ErrPending if ctx ended before that; the node stays drained.
+// other member can take, and until others serve those whose locks it has lost. A node that is not
+// a member can be drained as well. The error is ErrPending if ctx ended before that; the node stays drained.
 func (o *Operator) Drain(ctx context.Context, node string) (Drained, error) {
 	s, err := o.read(ctx)
 	if err != nil {
 		return Drained{}, err
 	}
-	d := drain{node: node, began: time.Now(), held: map[string]bool{}}
+	d := drain{node: node, began: time.Now(), held: map[string]bool{}, lost: map[string]bool{}}
 	d.done(s)
 	value, err := json.Marshal(map[string]time.Time{"at": d.began.UTC().Truncate(time.Second)})
 	if err != nil {
@@ -65,6 +65,7 @@ type drain struct {
 	node  string
 	began time.Time
 	held  map[string]bool // by address: whether it still has to move
+	lost  map[string]bool // by address: whether the node may serve it without the lock
 	moved []Outcome
 }
 
@@ -77,16 +78,34 @@ func (d *drain) done(s *state.State) bool {
 			done = done && s.Pin(vip) != state.Nobody && s.Transfer(vip, d.node, 0).Reason == nil && !s.Filtered
 			continue
 		}
+		waited := d.lost[vip]
+		d.lost[vip] = leaving(s, vip, d.node)
 		switch {
-		case !d.held[vip]:
-		case stable(s, vip, d.node):
+		case d.lost[vip], d.held[vip] && !stable(s, vip, d.node):
+			done = false
+		case d.held[vip], waited && s.ServedBy(vip) != "":
 			d.held[vip] = false
 			d.moved = append(d.moved, command{target: target{name: vip, vip: vip}, began: d.began, from: d.node}.outcome(s))
-		default:
-			done = false
 		}
 	}
 	return done
+}
+
+// leaving reports whether a node may serve an address without its lock, until another member has taken over. It does in
+// a handover, and after it has lost Consul. If no takeover is to come, the record looks the same for a dead host, and stays so.
+func leaving(s *state.State, vip, node string) bool {
+	record := s.Locks[vip].Record
+	switch status, _ := s.Owner(vip); status {
+	case state.StatusHeld:
+	case state.StatusFree:
+		if _, successor := s.Successor(vip, node); !successor || record.State == state.RecordContested {
+			return false
+		}
+		record = record.Orphaned()
+	default:
+		return false
+	}
+	return slices.ContainsFunc(record.MayAnswer(), func(b state.Before) bool { return b.Node == node && !b.Lapsed })
 }
 
 func (d *drain) result(s *state.State) Drained {
@@ -99,8 +118,11 @@ func (d *drain) result(s *state.State) Drained {
 	}
 	slices.Sort(result.Others)
 	for _, vip := range s.Names() {
-		if _, owner := s.Owner(vip); owner == d.node {
+		switch _, owner := s.Owner(vip); {
+		case owner == d.node:
 			result.Kept = append(result.Kept, Kept{vip, whyKept(s, vip, d.node)})
+		case d.lost[vip]:
+			result.Kept = append(result.Kept, Kept{vip, notMoved})
 		}
 	}
 	return result
@@ -113,14 +135,17 @@ func (d *drain) unfinished(s *state.State, failed, cause error) (Drained, error)
 	}
 	var left []string
 	for _, vip := range s.Names() {
-		if d.held[vip] {
+		if d.held[vip] || d.lost[vip] {
 			left = append(left, vip+": "+s.Situation(vip))
 		}
 	}
 	return d.result(s), fmt.Errorf("%s: %w: %s; %w", d.node, ErrPending, strings.Join(left, ", "), cause)
 }
 
-// whyKept is why no other node can take an address.
+// notMoved is why a node has an address that is about to leave it when the time is up.
+const notMoved = "it has not moved yet"
+
+// whyKept is why a node still holds an address.
 func whyKept(s *state.State, vip, node string) string {
 	to, successor := s.Successor(vip, node)
 	switch others := s.Contenders(vip); {
@@ -128,6 +153,8 @@ func whyKept(s *state.State, vip, node string) string {
 		return s.PinText(vip)
 	case s.Filtered:
 		return state.ErrIncomplete.Error()
+	case !s.Drained(node), s.Transfer(vip, node, 0).Reason != nil: // the time is up, perhaps before the drain was seen
+		return notMoved
 	case successor && s.Members[to.Node].IsUnfit(vip):
 		return fmt.Sprintf("no other member is fit; %s: %s", to.Node, s.WhyUnfit(vip, to.Node))
 	case !slices.ContainsFunc(others, func(other string) bool { return other != node }):

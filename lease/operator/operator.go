@@ -91,12 +91,18 @@ func (c command) pending() Outcome { return Outcome{VIP: c.name, Group: c.group,
 
 // put writes keys and returns the index of the write. It deletes each key first, because Consul ignores a write of the same
 // value, and a repeated command must have an effect: a new pin, for example, makes the node try a contested address at once.
+//
+// It waits for Consul's answer beyond the end of ctx, because the caller must withdraw or name what it has written.
 func (o *Operator) put(ctx context.Context, value string, keys ...string) (uint64, error) {
+	ctx = context.WithoutCancel(ctx) // the client limits each transaction
 	var ops []consul.Op
 	for _, key := range keys {
 		ops = append(ops, consul.Delete(key), consul.Set(key, []byte(value)))
 	}
 	index, err := o.consul.Commit(ctx, ops...)
+	if consul.IsOutage(err) && !errors.Is(err, consul.ErrUnsent) {
+		err = fmt.Errorf("%w; the key may be written all the same", err)
+	}
 	return index, o.explain(ctx, err, consul.Permission{Resource: "key", Access: "write", Segment: keys[0]})
 }
 

@@ -62,9 +62,7 @@ func whyNotReleased(s *state.State, c command) error {
 // request that the owner has not accepted by then, or when ctx ends.
 func (o *Operator) request(ctx context.Context, c command, value string, done func(*state.State) bool) (Outcome, error) {
 	key := o.keys.Release(c.vip)
-	writing, cancel := detached(ctx) // a request can only be withdrawn by its index
-	defer cancel()
-	index, err := o.put(writing, value, key)
+	index, err := o.put(ctx, value, key)
 	if err != nil {
 		return Outcome{}, err
 	}
