@@ -101,8 +101,8 @@ func AwaitClearance(ctx context.Context, e *Elector, t Takeover) *Clearance {
 			return nil
 		}
 		keys, _ := e.cluster.locks.State()
-		fit := e.address.LocalState().Fit
-		overdue = time.Since(began) > rejoinTime(owner, fit, forbidden(keys, e.name, owner.node) != nil)
+		s := e.address.LocalState()
+		overdue = time.Since(began) > rejoinTime(owner, s.Fit, e.wantsToLeave(s), bans(keys, e.name, owner.node))
 		if overdue {
 			_ = c.messenger.send(c.Context, signal{kind: kindGiveWay})
 		}

@@ -144,13 +144,13 @@ func bidDelay(ahead, members int, fit bool, group groupPlace) time.Duration {
 }
 
 // rejoinTime returns how long the holder of a lock waits for a stand-in to create a session, to which it can transfer the
-// lock. A fit holder waits less for an unfit stand-in, whose service may be down. An unfit holder never displaces a fit
-// stand-in, unless the keys forbid that one.
-func rejoinTime(owner station, fit, forbidden bool) time.Duration {
+// lock. A holder that is fit for the address waits less for an unfit stand-in, whose service may be down. A holder that wants
+// to leave would soon give way again, so it never displaces a fit stand-in, unless the keys ban that one.
+func rejoinTime(owner station, fit, wantsToLeave, banned bool) time.Duration {
 	switch {
 	case owner.said.unfit && fit:
 		return time.Second
-	case !owner.said.unfit && !fit && !forbidden:
+	case !owner.said.unfit && wantsToLeave && !banned:
 		return math.MaxInt64
 	}
 	return 15 * time.Second

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"math"
 	"net"
 	"testing"
 	"time"
@@ -209,9 +210,19 @@ func FuzzSignal(f *testing.F) {
 
 func TestRejoinTime(t *testing.T) {
 	leaving := station{said: signal{kind: kindServing, unfit: true}}
-	assert.Equal(t, 15*time.Second, rejoinTime(station{}, true, false))
-	assert.Equal(t, time.Second, rejoinTime(leaving, true, false))
-	assert.Equal(t, 15*time.Second, rejoinTime(leaving, false, false), "the holder is no better")
-	assert.Greater(t, rejoinTime(station{}, false, false), 24*time.Hour, "the holder is worse")
-	assert.Equal(t, 15*time.Second, rejoinTime(station{}, false, true), "an operator wants the address elsewhere")
+	for name, tt := range map[string]struct {
+		owner                     station
+		fit, wantsToLeave, banned bool
+		want                      time.Duration
+	}{
+		"both are fit":                            {fit: true, want: 15 * time.Second},
+		"the holder is better":                    {owner: leaving, fit: true, want: time.Second},
+		"the holder is better for this address":   {owner: leaving, fit: true, wantsToLeave: true, want: time.Second},
+		"the holder is no better":                 {owner: leaving, wantsToLeave: true, want: 15 * time.Second},
+		"the holder is worse":                     {wantsToLeave: true, want: math.MaxInt64},
+		"the holder is worse for the group":       {fit: true, wantsToLeave: true, want: math.MaxInt64},
+		"an operator wants the address elsewhere": {wantsToLeave: true, banned: true, want: 15 * time.Second},
+	} {
+		assert.Equal(t, tt.want, rejoinTime(tt.owner, tt.fit, tt.wantsToLeave, tt.banned), name)
+	}
 }

@@ -32,6 +32,15 @@ func (e *Elector) inGroup(keys *leasestate.State, s LocalState) (fit bool, p gro
 	return fit, groupUndecided, ""
 }
 
+// wantsToLeave reports whether another host should have the address, because this one is unfit for it or for its group, or the
+// group is elsewhere. The signals call that "unfit". An owner and a holder of the lock must both go by this, or a host would take
+// the address only to give it away again. Any goroutine may call it.
+func (e *Elector) wantsToLeave(s LocalState) bool {
+	keys, _ := e.cluster.locks.State()
+	fit, group, _ := e.inGroup(keys, s)
+	return !fit || group == groupElsewhere
+}
+
 // cutOff reports whether this host serves the address in doubt, on a link that stays silent. The group's addresses on other links
 // then ask for offers. The whole switch may have stalled instead, which hearsOnOtherLinks and hearsAgain rule out.
 func (e *Elector) cutOff() bool {

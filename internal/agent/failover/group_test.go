@@ -73,3 +73,17 @@ func TestStandbyOffersOnlyWithAWitnessOnEachLink(t *testing.T) {
 		})
 	}
 }
+
+// The holder is fit for the address, but has lost the group's other link. If it went first, it would give way again at once.
+func TestHolderWithABrokenGroupLetsAnOutsiderBidFirst(t *testing.T) {
+	for _, whole := range []bool{true, false} {
+		inRig(t, func(t *testing.T, r *rig) {
+			r.addSecondLink("h2", LocalState{Able: whole, Fit: true}, true)
+			r.set(func() { r.standing.LocalCheck = true })
+			r.elector.outsiders.heardAt.Store(new(time.Now()))
+			began := time.Now()
+			r.elector.awaitOutsider(t.Context())
+			assert.Equal(t, !whole, time.Since(began) > holderQuiet)
+		})
+	}
+}

@@ -49,13 +49,13 @@ func (e *Elector) needsOutsider(s LocalState) bool {
 	return !ok || keys.Members[to.Node].IsUnfit(e.name)
 }
 
-// awaitOutsider lets a fit outsider bid before an unfit holder of the lock signals, which would end all bids. The outsider may have
-// to wait out an earlier holder's signal, and may be the last in line. After a shorter wait the holder would bind the address and
-// give way again, without end. The wait does not depend on the members' fitness, because the lock often arrives before the keys
-// show that the previous owner is unfit.
+// awaitOutsider lets a fit outsider bid first, if the holder of the lock wants to leave: the holder's signal would end all bids. The
+// outsider may have to wait out an earlier holder's signal, and may be the last in line. After a shorter wait the holder would bind
+// the address and give way again, without end. The wait does not depend on the members' fitness, because the lock often arrives
+// before the keys show that the previous owner is unfit.
 func (e *Elector) awaitOutsider(ctx context.Context) {
 	for began := time.Now(); ; {
-		if s := e.address.LocalState(); s.Fit || !e.hearsOutsider(s) {
+		if s := e.address.LocalState(); !e.hearsOutsider(s) || !e.wantsToLeave(s) {
 			return
 		}
 		keys, _ := e.cluster.locks.State()

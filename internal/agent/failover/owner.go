@@ -70,9 +70,7 @@ func (e *Elector) stepOwner(ctx context.Context, s LocalState, failing bool) tim
 
 // serving returns the signal by which this host says that it serves.
 func (e *Elector) serving(s LocalState) signal {
-	keys, _ := e.cluster.locks.State()
-	fit, group, _ := e.inGroup(keys, s)
-	return signal{kind: kindServing, unfit: !fit || group == groupElsewhere, value: e.owner.generation}
+	return signal{kind: kindServing, unfit: e.wantsToLeave(s), value: e.owner.generation}
 }
 
 func (e *Elector) sendAsOwner(ctx context.Context, s signal) {

@@ -77,7 +77,7 @@ func (e *Elector) stepVacancy(ctx context.Context, keys *leasestate.State, s Loc
 	if wait := e.untilTurn(keys, fit, group); wait > 0 {
 		return min(wait, interval)
 	}
-	own := signal{kind: kindBid, unfit: !fit || group == groupElsewhere, value: uint32(keys.Index)}
+	own := signal{kind: kindBid, unfit: e.wantsToLeave(s), value: uint32(keys.Index)}
 	if wait := e.inviteVetoes(ctx, own); wait > 0 {
 		return wait
 	}
@@ -185,8 +185,7 @@ func (e *Elector) mayBid(keys *leasestate.State, s LocalState) bool {
 // onStandbySignal handles a signal for a host that does not serve the address.
 func (e *Elector) onStandbySignal(ctx context.Context, s LocalState, from station) {
 	keys, _ := e.cluster.locks.State()
-	fit, group, _ := e.inGroup(keys, s)
-	unfit := !fit || group == groupElsewhere
+	unfit := e.wantsToLeave(s)
 	// This host's fitness may change during its bid. The bid counts as it was sent, so that two bidders compare the same signals.
 	self := e.self(*cmp.Or(e.standby.bid.signal, &signal{unfit: unfit}))
 	_, holder := keys.Owner(e.name)
