@@ -35,7 +35,7 @@ func TestStandbyLinkDown(t *testing.T) {
 		s, ownership, standby := newStandbyLinkScene(t)
 		owner := ownership.Process.Host
 		r := s.CLI.Fail(owner, "drain")
-		s.Contains(r.Stderr, fmt.Sprintf("%s keeps %s (no other member contends for it)", owner.Name, s.VIP))
+		s.Contains(r.Stderr, fmt.Sprintf("%s keeps %s (no other member contends for it; %s cannot take it: the link is down)", owner.Name, s.VIP, standby.Name))
 		s.Pass(scene.Calm)
 		ownership.Unbroken()
 

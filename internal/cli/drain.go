@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/lease/operator"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
@@ -142,7 +143,13 @@ func (c *drainCommand) drain(ctx context.Context, f nodeFlags, o *operator.Opera
 	case err != nil:
 		err = fmt.Errorf("%w; it stays drained until %s", err, undo)
 	case len(drained.Kept) > 0:
-		err = fmt.Errorf("%s keeps %s; it transfers each as soon as another node can serve it, until %s", node, kept(drained.Kept), undo)
+		reasons := kept(drained.Kept)
+		if keys, unread := o.State(ctx); unread == nil { // a member's own reason does not name the link
+			if down := peer.DownLinks(keys, drained.Others); len(down) > 0 {
+				reasons += "; links that are down or have no address: " + printable.List(down, printable.Few)
+			}
+		}
+		err = fmt.Errorf("%s keeps %s; it transfers each as soon as another node can serve it, until %s", node, reasons, undo)
 	case !drained.Member && !drained.Filtered:
 		notice := io.Writer(&text)
 		if f.json {

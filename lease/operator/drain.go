@@ -19,7 +19,7 @@ type Drained struct {
 	// others took them.
 	Moved []Outcome
 	// Kept are the addresses that it still holds, because no other member can take
-	// them, or only one that is less fit. With ErrPending they include those that have not moved yet.
+	// them and their group, or only one that is less fit. With ErrPending they include those that have not moved yet.
 	Kept []Kept
 	// Others are the other members.
 	Others []string
@@ -155,14 +155,32 @@ func whyKept(s *state.State, vip, node string) string {
 		return state.ErrIncomplete.Error()
 	case !s.Drained(node), s.Transfer(vip, node, 0).Reason != nil: // the time is up, perhaps before the drain was seen
 		return notMoved
-	case successor && s.Members[to.Node].IsUnfit(vip):
+	case successor && s.Members[to.Node].Tier(vip) > s.Members[node].Tier(vip):
 		return fmt.Sprintf("no other member is fit; %s: %s", to.Node, s.WhyUnfit(vip, to.Node))
+	case successor:
+		return "no other member can take its whole group; " + whyNotWhole(s, vip, node, to.Node)
 	case !slices.ContainsFunc(others, func(other string) bool { return other != node }):
-		return "no other member contends for it"
+		return strings.Join(append([]string{"no other member contends for it"}, s.Obstacles(vip)...), "; ")
 	case slices.ContainsFunc(others, func(other string) bool { return other != node && !s.Drained(other) }):
 		return "no other member can take it" // their hosts do not answer
 	}
 	return "all other members are drained"
+}
+
+// whyNotWhole names an address of a group that a node holds, and that its successor cannot serve as well.
+func whyNotWhole(s *state.State, vip, node, successor string) string {
+	for _, name := range s.Together(vip) {
+		_, owner := s.Owner(name)
+		_, contends := s.Members[successor].VIPs[name]
+		switch {
+		case owner != node:
+		case !contends:
+			return fmt.Sprintf("%s cannot take %s: %s", successor, name, s.WhyIneligible(name, successor))
+		case s.Members[successor].Tier(name) > s.Members[node].Tier(name):
+			return fmt.Sprintf("%s is not fit for %s: %s", successor, name, s.WhyUnfit(name, successor))
+		}
+	}
+	return s.ContendersText(vip)
 }
 
 // Undrain ends what Drain began, and reports whether the node was drained.

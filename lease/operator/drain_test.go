@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -110,6 +111,32 @@ func TestDrainLeavesAnAddressOnTheOnlyFitNode(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, []Kept{{vip, "no other member is fit; h2: web: status 500"}}, d.Kept)
 	})
+}
+
+func TestDrainSaysWhatKeepsAGroup(t *testing.T) {
+	const whole = "no other member can take its whole group; "
+	for standby, want := range map[string][]Kept{
+		`"vips":{"A":100},"ineligible":{"the link is down":["B"]}`: {
+			{vip, whole + "h2 cannot take " + sibling + ": the link is down"},
+			{sibling, "no other member contends for it; h2 cannot take it: the link is down"},
+		},
+		`"vips":{"A":100,"B":2102},"unfit":{"web: status 500":["B"]}`: {
+			{vip, whole + "h2 is not fit for " + sibling + ": web: status 500"},
+			{sibling, "no other member is fit; h2: web: status 500"},
+		},
+	} {
+		operated(t, func(ctx context.Context, o *Operator, f cluster) {
+			f.join("h1")
+			f.join("h2")
+			f.joinWeb("h1", vip, sibling)
+			f.serve("h1", vip)
+			f.serve("h1", sibling)
+			f.Put("p/.members/h2", strings.NewReplacer("A", vip, "B", sibling).Replace(`{"groups":{"web":["A","B"]},`+standby+"}"), "of-h2")
+			d, err := o.Drain(ctx, "h1")
+			require.NoError(t, err)
+			assert.Equal(t, want, d.Kept)
+		})
+	}
 }
 
 // The records of a lock that has left h1, although h1 may still serve the address.

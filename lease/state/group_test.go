@@ -193,6 +193,28 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 	}
 }
 
+// The drained h1 holds a and b. The result names the successor of each.
+func TestDrainKeepsAGroupWhole(t *testing.T) {
+	type vips = map[string]int
+	const unfit = 1 + unfitRank
+	for name, test := range map[string]struct {
+		keys keys
+		want [2]string
+	}{
+		"the standby can take all":      {member("h2", abc(2)), [2]string{"h2", "h2"}},
+		"it lacks one":                  {keys: member("h2", vips{"a": 2, "c": 2})},
+		"it is unfit for one":           {keys: member("h2", vips{"a": 2, "b": unfit, "c": 2})},
+		"it lacks one that is not here": {member("h2", vips{"a": 2, "b": 2}), [2]string{"h2", "h2"}},
+		"each standby lacks another":    {keys: merged(member("h2", vips{"a": 2, "c": 2}), member("h3", vips{"b": 3, "c": 3}))},
+		"only the second can take both": {merged(member("h2", vips{"a": 2, "c": 2}), member("h3", vips{"a": 3, "b": 3})), [2]string{"h3", "h3"}},
+		"both are unfit":                {merged(member("h1", abc(unfit)), member("h2", abc(unfit))), [2]string{"h2", "h2"}},
+		"the owner is less fit for one": {merged(member("h1", vips{"a": unfit, "b": 1}), member("h2", vips{"a": 2})), [2]string{"h2", ""}},
+	} {
+		s := merged(member("h1", abc(1)), holding("h1", "", "a", "b"), keys{".drain/h1": ""}, test.keys).state()
+		assert.Equal(t, test.want, [2]string{s.Transfer("a", "h1", 0).To.Node, s.Transfer("b", "h1", 0).To.Node}, name)
+	}
+}
+
 // A rolling change of a group must not scatter it among equals, only to gather it again.
 func TestDisagreementPreemptsNothingAmongEquals(t *testing.T) {
 	s := merged(member("h1", abc(1)), member("h2", abc(1)), defining("h3", abc(1), noGroups), holding("h1", "", "a", "b", "c")).state()

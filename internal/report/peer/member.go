@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -50,6 +51,18 @@ func descriptionOf(s *leasestate.State, node string) Description {
 // ReloadRefused reports whether a member has refused its last reload.
 func ReloadRefused(s *leasestate.State, node string) bool {
 	return descriptionOf(s, node).ReloadRefused
+}
+
+// DownLinks returns the links for which some members publish no address, as "eth1 on h2". A link that is down has none.
+func DownLinks(s *leasestate.State, nodes []string) (links []string) {
+	for _, node := range nodes {
+		for _, l := range descriptionOf(s, node).Links {
+			if len(l.Addrs) == 0 {
+				links = append(links, printable.Line(l.Interface)+" on "+node)
+			}
+		}
+	}
+	return links
 }
 
 // SharingARPRate returns the members that get a share of max_arp_rate, in any order. An idle member, which has no link, sends no
