@@ -221,7 +221,7 @@ func newAgent(m Machine, o Options, p parts) *agent {
 	a := &agent{
 		parts: p, cache: cached, log: o.Logger, machine: m, mayIdle: o.MayIdle, background: newBackground(), ended: make(chan end),
 		restartReady: make(chan error, 1), endHistory: func() {},
-		reloaded: latest.NewWake(), stopping: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
+		reloaded: latest.NewWake(), stopping: latest.NewWake(), remoteDue: latest.NewWake(), cfg: &empty, slots: map[netip.Addr]*slot{},
 	}
 	a.locating = failurelog.New(a.log, "finding the interfaces")
 	a.noLink = link.New(&net.Interface{}, nil)
