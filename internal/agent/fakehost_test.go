@@ -21,6 +21,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/agent/vip"
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
@@ -74,6 +75,7 @@ type fakeHost struct {
 	contact   lease.Contact
 	manager   daemon.ServiceManager
 	mayIdle   bool
+	disk      saved.Disk // may be nil
 
 	leftovers   map[Place]Leftover
 	legacy      latest.Latest[*lease.Legacy]
@@ -97,7 +99,7 @@ var elsewhere = netip.MustParsePrefix("10.9.0.0/24")
 func (h *fakeHost) assemble(cfg *config.Config) Options {
 	h.logger = hclog.New(&hclog.LoggerOptions{Output: &h.log, JSONFormat: true})
 	o := Options{Config: cfg, Services: h.services, Version: "1.2.3", Logger: h.logger, Reload: h.reload, Refused: h.refused, Priority: h.priority}
-	o.MayIdle = h.mayIdle
+	o.MayIdle, o.Disk = h.mayIdle, h.disk
 	o.Restart, o.Exit = h.restart, func() { h.record("exit") }
 	m := Machine{Host: h, Manager: h.manager, Loops: liveness.New()}
 	h.agent = newAgent(m, o, parts{h, &h.hooks, h.open, status.NewMetrics(o.Version), new(announcer.Tally), new(announcer.Sent), new(consul.Failures), newARPCap(o.Config)})

@@ -204,6 +204,23 @@ func TestUselessFiles(t *testing.T) {
 	}
 }
 
+func TestChangedResultIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &fakeDisk{file: format1(t)}
+		s, stop := start(t, d)
+		known, err := s.Previous(t.Context())
+		require.NoError(t, err)
+		k := known.Knowledge
+		s.Set(k)
+		before := d.writesAfter(time.Minute)
+		k.Checks = map[string]health.State{"web": {Known: true, Reason: "no disk"}}
+		s.Set(k)
+		assert.Equal(t, before+1, d.writesAfter(time.Second))
+		stop()
+		assert.Contains(t, string(d.file), "no disk")
+	})
+}
+
 // TestOnlyConsulRenewsTheKeys has a process run while its saved keys become a week old, and then starts another.
 func TestOnlyConsulRenewsTheKeys(t *testing.T) {
 	for name, tt := range map[string]struct{ consulAnswers, serves, usable bool }{
