@@ -86,18 +86,19 @@ func (o ownAddrs) in(hostBits int) []netip.Prefix {
 
 // prefixes returns the host's own addresses with their subnets.
 func (k *kernel) prefixes() []netip.Prefix {
+	all := []netip.Prefix{netip.PrefixFrom(k.own.v4, 24), netip.PrefixFrom(k.own.v6, 64)}
 	switch {
 	case k.fixed:
-		return append(k.own.in(narrowSubnet), fixedAddrs.in(routedBlock)...)
+		all = append(k.own.in(narrowSubnet), fixedAddrs.in(routedBlock)...)
 	case k.net.layout.routed:
-		return k.own.in(narrowSubnet)
+		all = k.own.in(narrowSubnet)
 	}
-	return []netip.Prefix{netip.PrefixFrom(k.own.v4, 24), netip.PrefixFrom(k.own.v6, 64)}
+	return slices.DeleteFunc(all, func(p netip.Prefix) bool { return p.Addr() == k.lost })
 }
 
 // owns reports whether an address is one of the host's own.
 func (k *kernel) owns(addr netip.Addr) bool {
-	return k.own.has(addr) || k.fixed && fixedAddrs.has(addr)
+	return k.own.has(addr) && addr != k.lost || k.fixed && fixedAddrs.has(addr)
 }
 
 // router returns the next hop of the host's default routes.

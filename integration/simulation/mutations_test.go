@@ -28,7 +28,7 @@ type mutation struct {
 // root is the root of the module.
 var root = filepath.Join("..", "..")
 
-var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations, poolMutations, availabilityMutations, failoverMutations, historyMutations, restartMutations)
+var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations, poolMutations, availabilityMutations, failoverMutations, historyMutations, restartMutations, lastingMutations)
 
 // apply returns the absolute path of the mutation's file, and its changed text.
 func (m mutation) apply(t *testing.T) (file, text string) {
@@ -130,7 +130,7 @@ func (m mutation) find(t *testing.T, overlay, shrink string) string {
 		test, m.kinds = m.kinds, ""
 	}
 	run := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=0", "-cpu=1", "-overlay", overlay, "-run", test, ".", "-args", "-seed", "1", "-faults", faults, "-kinds", m.kinds, "-out", t.TempDir(),
-		"-with", rareOptions[m.name], "-half", "", "-find", m.want, "-enough", "1", "-shrink", shrink)
+		"-with", rareOptions[m.name], "-half", "", "-lasting", "3", "-find", m.want, "-enough", "1", "-shrink", shrink)
 	run.Env = append(os.Environ(), "GOGC=800") // for the compiler, which takes most of the time
 	b, err := run.CombinedOutput()
 	output := string(b)

@@ -1,0 +1,88 @@
+package simulation
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The promises under "Faults that last" in docs/reference/failures.md. The judge has no excuses: to allow more, narrow the manual.
+const (
+	promisedRest   = "An address comes to rest within a minute of the last fault, and moves three times at most until then."
+	promisedOne    = "It then has one owner at most."
+	promisedServed = "If a candidate works, a host that works serves the address and its whole group."
+	promisedKept   = "If no candidate works, the address stays bound, unless `when_none_fit` releases it."
+	promisedLock   = "When all faults have ended, the owner holds the lock."
+)
+
+// An aftermath is the state that a story has led to.
+type aftermath struct {
+	layout lastingLayout
+	story  story
+	before role // the owner before the last condition
+
+	owners   [][]role // who answers for each address
+	changes  int      // binds and unbinds since the last condition began
+	restless bool     // there were some after a minute
+	locked   bool     // the owner of the first address holds its lock
+}
+
+// broken returns the promise that the state breaks, or an empty string.
+func (a aftermath) broken() string {
+	hosts := a.layout.roles()
+	candidates := slices.DeleteFunc(slices.Clone(hosts), func(h role) bool { return !a.isCandidate(h) })
+	mayBind := func(h role) bool { return !a.layout.has("nonefit") || !a.story.has(deadService, h) }
+	servesAll := func(h role) bool {
+		return a.works(h) && !slices.ContainsFunc(a.owners, func(o []role) bool { return !slices.Contains(o, h) })
+	}
+	switch {
+	case a.restless, a.changes > 2*3*len(a.owners): // a move is an unbind and a bind
+		return promisedRest
+	case slices.ContainsFunc(a.owners, func(o []role) bool { return len(o) > 1 }):
+		return promisedOne
+	case slices.ContainsFunc(candidates, a.works) && !slices.ContainsFunc(hosts, servesAll):
+		return promisedServed
+	case slices.ContainsFunc(candidates, mayBind) && slices.ContainsFunc(a.owners, func(o []role) bool { return len(o) == 0 }):
+		return promisedKept
+	case len(a.story) == 0 && !a.locked:
+		return promisedLock
+	}
+	return ""
+}
+
+// isCandidate follows the manual's list below the promises.
+func (a aftermath) isCandidate(h role) bool {
+	s := a.story
+	failover := a.layout.has("failover") && (a.layout.has("ipv6") || !s.anywhere(lostAddress))
+	alone := !slices.ContainsFunc(a.layout.roles(), func(o role) bool { return a.runs(o) && a.hasConsul(o) })
+	takes := !s.has(drainHost, h) && (a.hasConsul(h) || failover && !s.has(lostAddress, h))
+	keeps := h == a.before && (a.hasConsul(h) || failover || !a.layout.has("release") && alone)
+	allowed := !s.anywhere(pinToHost) || s.has(pinToHost, h)
+	return a.runs(h) && !s.has(lostLink, h) && !s.has(lostLink2, h) && allowed && (takes || keeps)
+}
+
+func (a aftermath) runs(h role) bool {
+	return !a.story.has(poweredOff, h) && !a.story.has(stopAgent, h)
+}
+
+func (a aftermath) works(h role) bool {
+	return !a.story.has(deadService, h) && !a.story.has(lostAddress, h)
+}
+
+func (a aftermath) hasConsul(h role) bool {
+	cut := a.layout.has("cable") && (a.story.has(lostLink, h) || a.story.has(lostAddress, h))
+	return !cut && !a.story.has(deadConsul, h) && !a.story.anywhere(lostQuorum)
+}
+
+func TestPromisesAreInTheManual(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(root, "docs/reference/failures.md"))
+	require.NoError(t, err)
+	text := strings.Join(strings.Fields(string(page)), " ")
+	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedKept, promisedLock} {
+		require.True(t, strings.Contains(text, promise), "the manual does not say: %s", promise)
+	}
+}
