@@ -67,6 +67,7 @@ var checks = []check{
 	{"members", ofKeys(members), ""},
 	{"owners", ofKeys(owners), ""},
 	{"pins", ofKeys(pins), ""},
+	{"drains", ofKeys(drains), ""},
 	{"subnets", ofKeys(subnets), ""},
 	{"settings", ofKeys(settings), ""},
 	{"groups", ofKeys(groups), ""},

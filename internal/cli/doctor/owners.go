@@ -36,7 +36,7 @@ func owners(f *Facts) (findings []Finding) {
 			Status: Problem, Found: "no member serves " + list(down[h]) + ": " + h.cause, Cost: cost, Fix: fix,
 		})
 	}
-	return orOK(findings, "no pin, conflict or lack of hosts keeps an address down")
+	return orOK(findings, "no pin, drain, conflict or lack of hosts keeps an address down")
 }
 
 // pins reports pinned addresses that have an owner, because such pins are easy to forget. The check "owners" reports those
@@ -58,6 +58,20 @@ func pins(f *Facts) (findings []Finding) {
 	return findings
 }
 
+// drains reports the drained members, because a drain is as easy to forget as a pin.
+func drains(f *Facts) []Finding {
+	nodes := filter(slices.Sorted(maps.Keys(f.Keys.Members)), f.Keys.Drained)
+	if len(nodes) == 0 {
+		return nil
+	}
+	return []Finding{{
+		Status: Warning, Found: "drained: " + list(nodes),
+		Cost: "a drained host takes no address, even if the owner dies", Fix: undrain(f, nodes[0]),
+	}}
+}
+
+func undrain(f *Facts, node string) string { return operate(f, "undrain") + " " + shell("-node="+node) }
+
 // subnets finds addresses whose owner lacks their subnet, which another member has.
 func subnets(f *Facts) []Finding {
 	var held []string
@@ -70,9 +84,9 @@ func subnets(f *Facts) []Finding {
 		return nil
 	}
 	return []Finding{{
-		Status: Problem, Found: "the owner is outside the address's subnet: " + list(held),
-		Cost: "if that host is on another segment, clients cannot reach the address",
-		Fix:  "look in consul-vip status for why no host of the subnet takes it; without the key interface, other hosts never do",
+		Status: Problem, Found: "the owner has no address of its own in the address's subnet: " + list(held),
+		Cost: "clients may not reach the address, because that host may be on another segment or have no route to them",
+		Fix:  "look in consul-vip status for why no host of the subnet takes it; if the owner has lost its own address, restore that",
 	}}
 }
 
@@ -114,6 +128,8 @@ func hindranceOf(f *Facts, name string, nodes []string) hindrance {
 		}
 	case keys.Pin(name) != "":
 		return hindrance{"it is " + keys.PinText(name), operate(f, "unpin") + " " + shell(name)}
+	case len(filter(contenders, keys.Drained)) == len(contenders):
+		return hindrance{"all members are drained", undrain(f, contenders[0])}
 	}
 	return hindrance{}
 }

@@ -39,3 +39,21 @@ func TestAPinIsAWarning(t *testing.T) {
 		"served": {stored(heldByH1, "s1", "h1", member(1, vip4)), Warning, "consul-vip unpin 10.77.0.100\n"},
 	})
 }
+
+func TestAForgottenDrain(t *testing.T) {
+	h1, h2, h3 := member(1, vip4), member(2, vip4), member(3, vip4)
+	h2Drained := func(session string, members ...leasestate.Member) func(*Facts) {
+		return func(f *Facts) {
+			stored(heldByH1, session, "", members...)(f)
+			f.Keys.Drains["h2"] = leasestate.Drain{}
+		}
+	}
+	expect(t, "drains", map[string]situation{
+		"a standby": {h2Drained("s1", h1, h2), Warning, "consul-vip undrain -node=h2\n"},
+	})
+	expect(t, "owners", map[string]situation{
+		"the owner serves":   {h2Drained("s1", h1, h2), OK, ""},
+		"the owner has died": {h2Drained("", h2), Problem, "consul-vip undrain -node=h2\n"},
+		"another can serve":  {h2Drained("", h2, h3), OK, ""},
+	})
+}
