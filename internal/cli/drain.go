@@ -27,9 +27,10 @@ func (c *drainCommand) Help() string {
   Makes a node transfer all its addresses to other nodes, and take none
   until "consul-vip undrain". The node keeps an address as long as no other node
   is eligible and fit for it. The command waits until the node has transferred all
-  other addresses. The node stays drained when its agent restarts, and you can
-  drain a node before its agent starts: the drain is a key, whose value does not
-  matter. This command does the same:
+  other addresses, also if it has lost Consul and a takeover is under way. The
+  node stays drained when its agent restarts, and you can drain a node before its
+  agent starts: the drain is a key, whose value does not matter. This command does
+  the same:
 
     consul kv put consul-vip/.drain/h1
 
@@ -150,7 +151,7 @@ func (c *drainCommand) drain(ctx context.Context, f nodeFlags, o *operator.Opera
 			}
 		}
 		err = fmt.Errorf("%s keeps %s; it transfers each as soon as another node can serve it, until %s", node, reasons, undo)
-	case !drained.Member && !drained.Filtered:
+	case !drained.Member && !drained.Filtered && len(drained.Moved) == 0: // if an address has left it, the name is right
 		notice := io.Writer(&text)
 		if f.json {
 			notice = c.stderr
@@ -185,7 +186,8 @@ func (c *undrainCommand) Help() string {
 
     consul kv delete consul-vip/.drain/h1
 
-  It tells you if no agent runs on the node, as after a drain in Nomad.
+  It tells you if no agent runs on the node, as after a drain in Nomad. It fails
+  if the name differs from a drained member's only by case or a domain.
 
   It needs write access to that key, and read access to the other keys and,
   without -node, to the agent.
@@ -201,12 +203,16 @@ func (c *undrainCommand) Run(args []string) int {
 			return err
 		}
 		text := node + " may take addresses again"
-		keys, unread := o.State(ctx) // only for the text, so a failure is none of the command
+		keys, unread := o.State(ctx) // only for hints, so a failure is none of the command
 		if !was {
 			text = node + " was not drained"
 			if unread == nil {
 				if err := notOneNode(keys, node); err != nil {
 					return err
+				}
+				meant := slices.DeleteFunc(operator.Lookalikes(keys, node), func(other string) bool { return !keys.Drained(other) })
+				if len(meant) > 0 {
+					return fmt.Errorf("nothing is undrained, because there is no member %s; did you mean %s?", node, strings.Join(meant, " or "))
 				}
 				text += operator.DidYouMean(node, slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Drains)))
 			}

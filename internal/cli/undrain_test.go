@@ -48,3 +48,20 @@ func TestUndrainSaysWhereNoAgentRuns(t *testing.T) {
 		assert.Equal(t, test.want, out.String(), test)
 	}
 }
+
+func TestUndrainFailsIfALookalikeStaysDrained(t *testing.T) {
+	consul := serveKV(t,
+		pair{"web/.members/h1", []byte(`{"node":"h1"}`), "s1"}, pair{"web/.drain/h1", nil, ""},
+		pair{"web/.members/h1.dc2", []byte(`{"node":"h1.dc2"}`), "s3"},
+		pair{"web/.members/h2", []byte(`{"node":"h2"}`), "s4"})
+	for node, fails := range map[string]bool{"H1": true, "h1.example.org": true, "h1.dc2": false, "h2": false, "h2.example.org": false, "h3": false} {
+		var out bytes.Buffer
+		code := run(strings.Fields("undrain -prefix=web -http-addr="+consul.URL+" -node="+node), &out, &out)
+		if fails {
+			assert.Equal(t, exitFailure, code, node)
+			assert.Contains(t, out.String(), "there is no member "+node+"; did you mean h1?")
+		} else {
+			assert.Equal(t, exitOK, code, "%s: %s", node, &out)
+		}
+	}
+}
