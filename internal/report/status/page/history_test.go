@@ -1,7 +1,9 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +32,30 @@ func TestTimeline(t *testing.T) {
 		lanes = append(lanes, text)
 	}
 	assert.Equal(t, []string{"[10.0.0.1 10.0.0.2] h1 58+42 h2 2+46 h1 0+2 nobody 48+10", "[10.0.0.3] h2 2+76 h1 0+2 nobody 78+22"}, lanes)
+}
+
+// After more than history.LongestMove without an owner, the acquisition is an event from nobody.
+func TestTimelineMarksAMeasuredOutage(t *testing.T) {
+	addresses := []string{"10.0.0.1"}
+	left := history.Event{Time: noon.Add(-48 * time.Second), Addresses: addresses, From: "h1", Cause: cause.Stop}
+	back := history.Event{Time: noon.Add(-8 * time.Second), Addresses: addresses, To: "h2", Cause: cause.Vacant}
+	measured := back
+	measured.Down = new(history.Milliseconds(40_000))
+	for name, events := range map[string][]history.Event{
+		"measured":                              {measured, left},
+		"not measured":                          {back, left},
+		"the departure is too old to be listed": {measured},
+	} {
+		red := 2.0 // where the red ends; the 40 s are from 2 to 82 percent
+		bars := timelineOf(events, status.Consul{}, noon).Lanes.Shown[0].Bars
+		slices.SortFunc(bars, func(a, b bar) int { return cmp.Compare(a.X, b.X) })
+		for _, b := range bars {
+			if b.Class == "gap" && b.X <= red {
+				red = max(red, b.X+b.Width)
+			}
+		}
+		assert.InDelta(t, 82, red, 0.01, "%s: %v", name, bars)
+	}
 }
 
 // The owner may have died in the outage.
