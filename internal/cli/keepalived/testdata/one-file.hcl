@@ -2,6 +2,8 @@
 # - Lines that begin with @ were read as on the host "first"; -config-id selects another one.
 # - keepalived prefers the highest priority and consul-vip the lowest, so each is subtracted
 #   from 255.
+# - If all hosts have the same priority, remove preempt and preempt_delay. keepalived then
+#   never moves an address back, but preempt does, which breaks its connections again.
 
 # Left out:
 # - Warning: line 6, include: /etc/keepalived/conf.d/*.conf does not exist here. If keepalived
