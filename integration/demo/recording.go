@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	_ "embed"
+	"slices"
 	"strings"
 	"text/template"
 	"time"
@@ -79,18 +80,36 @@ func wrap(text string) (parts []string) {
 //go:embed recording.svg.tmpl
 var recordingSVG string
 
+// fromFullScreen returns the lines with the times at which the picture shows them. It begins with the terminal full,
+// because a visitor who glances at the page, or a preview of it, sees only the first frame.
+func (r *recording) fromFullScreen() []line {
+	lines := slices.Clone(r.lines)
+	full := lines[min(rows, len(lines))-1].At
+	for row := range lines {
+		if row < rows {
+			lines[row].At = 0
+		} else {
+			lines[row].At += readingPause - full
+		}
+	}
+	return lines
+}
+
 // draw returns the recording as an animated SVG. A viewer that does not animate shows the end.
 func (r *recording) draw() ([]byte, error) {
+	lines := r.fromFullScreen()
+	last := len(lines) - 1
+	end := max(lines[last].At, readingPause).Seconds() // not 0, even if nothing scrolls
 	svg, err := template.New("recording").Funcs(template.FuncMap{
 		"y": func(row int) int { return rowHeight * row },
 		// above is how much is out of sight when this row is the last one.
 		"above":   func(row int) int { return rowHeight * max(0, row+1-rows) },
-		"percent": func(at time.Duration) float64 { return 100 * at.Seconds() / r.end.Seconds() },
+		"percent": func(at time.Duration) float64 { return 100 * at.Seconds() / end },
 	}).Parse(recordingSVG)
 	if err != nil {
 		return nil, err
 	}
 	var picture bytes.Buffer
-	err = svg.Execute(&picture, map[string]any{"Lines": r.lines, "Last": len(r.lines) - 1, "End": r.end.Seconds()})
+	err = svg.Execute(&picture, map[string]any{"Lines": lines, "Last": last, "End": end})
 	return picture.Bytes(), err
 }
