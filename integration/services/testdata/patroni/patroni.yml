@@ -15,7 +15,7 @@ bootstrap:
     - host all all 0.0.0.0/0 trust
     - host replication all 0.0.0.0/0 trust
 postgresql:
-  listen: 0.0.0.0:5432
+  listen: "*:5432" # as in docs/guides/services.md
   basebackup: [no-sync, checkpoint: fast]
   authentication:
     superuser: { username: postgres }
