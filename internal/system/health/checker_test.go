@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -103,4 +104,15 @@ func TestCommand(t *testing.T) {
 	began := time.Now()
 	require.ErrorIs(t, run(t, config.Check{Command: []string{"sleep", "1000"}, Timeout: 500 * time.Millisecond}), errTimeout)
 	require.Less(t, time.Since(began), 5*time.Second)
+}
+
+// The timeout can pass while a program's child gets its time to leave. The program's own result counts.
+func TestCommandEndsJustInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the clock stands while the program runs
+		exits := func(code string) error {
+			return run(t, config.Check{Command: []string{"sh", "-c", "sleep 1000 >/dev/null 2>&1 & exit " + code}, Timeout: time.Millisecond})
+		}
+		require.NoError(t, exits("0"))
+		require.EqualError(t, exits("3"), "exit status 3")
+	})
 }
