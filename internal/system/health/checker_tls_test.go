@@ -3,12 +3,16 @@ package health
 import (
 	"cmp"
 	"crypto/tls"
+	"encoding/pem"
 	"errors"
 	"io"
 	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -142,8 +146,35 @@ func TestHostHeaderAsTheTLSNameAfter421(t *testing.T) {
 	}
 }
 
+// The request after a 421 verifies the certificate as the first one does, which here succeeds in either case.
+func TestVerificationAfter421(t *testing.T) {
+	const trusted = "trusted.pem"
+	if filepath.Base(os.Getenv("SSL_CERT_FILE")) != trusted { // a process reads its authorities only once
+		server := httptest.NewTLSServer(nil) // all have the same certificate
+		defer server.Close()
+		file := filepath.Join(t.TempDir(), trusted)
+		require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+		t.Setenv("SSL_CERT_FILE", file)
+		out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$").CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return
+	}
+	url, asked := apache(t, func(http.ResponseWriter, *http.Request) {})
+	check := func(site string, skip bool) error {
+		return run(t, config.Check{HTTP: url, TLSSkipVerify: skip, Header: map[string]string{"Host": site}})
+	}
+	assert.NoError(t, check("example.com", false))
+	assert.EqualError(t, check("other.test", false), "tls: the certificate is not valid for the Host header")
+	assert.EqualError(t, check("other.test", true), "status 421 Misdirected Request")
+	assert.Equal(t, []string{"", "example.com", "", "", "other.test"}, asked())
+}
+
 func TestRequestAfter421EndsWithItsRun(t *testing.T) {
-	url, _ := apache(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	url, _ := apache(t, func(_ http.ResponseWriter, r *http.Request) {
+		<-r.Context().Done()
+		// A return would answer 200, which the client can still read between its close_notify and closing the socket.
+		panic(http.ErrAbortHandler)
+	})
 	c := config.Check{HTTP: url, TLSSkipVerify: true, Header: map[string]string{"Host": "example.com"}, Timeout: time.Second}
 	require.ErrorIs(t, run(t, c), errTimeout)
 }
