@@ -12,10 +12,12 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// sandboxChecks are commands that keepalived's users check with. The process that they look for is root's.
+// sandboxChecks are commands that keepalived's users check with. The process that they look for is root's. One fails if it
+// inherits systemd's socket.
 var sandboxChecks = map[string]string{
 	"ping":    "ping -c1 127.0.0.1",
 	"sed":     "f=$(mktemp) && echo a >$f && sed -i s/a/b/ $f && grep b $f",
+	"notify":  "test -z $NOTIFY_SOCKET",
 	"pidof":   "pidof systemd-journald",
 	"pgrep":   "pgrep -x systemd",
 	"killall": "killall -0 systemd",
@@ -96,7 +98,7 @@ func runsChecks(b *scene.System) {
 	}
 	b.Configure(b.Scene.HCL(scene.Config{VIP: "require = [" + strings.Join(names, ", ") + "]"}) + checks)
 	b.Does("systemctl", "start", scene.Unit)
-	for _, name := range []string{"ping", "sed", "carrier"} {
+	for _, name := range []string{"ping", "sed", "notify", "carrier"} {
 		b.Scene.Await(b.Logs("a service is fit: check=" + name))
 	}
 	for _, name := range []string{"pidof", "pgrep", "killall"} {
