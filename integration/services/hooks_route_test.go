@@ -13,14 +13,14 @@ import (
 )
 
 // TestRouteComesBack follows the recipe for routes in docs/guides/groups.md. Linux drops the route each time that the
-// test removes the address, as a network manager would.
+// test removes the interface's addresses, as a network manager would. The host's own address returns only after the hook.
 func TestRouteComesBack(t *testing.T) {
 	t.Parallel()
 	scene.Tries(t, routeComesBack)
 }
 
 func routeComesBack(t *testing.T) {
-	s := scene.New(t)
+	s := scene.NewIn(t, scene.OwnLab(t, lab.ClusterConfig{ConsulNetwork: true}))
 	h := s.Servers[0]
 	_, recipe, _ := strings.Cut(scene.ReadFile(t, "../../docs/guides/groups.md"), "## Routes")
 	_, recipe, _ = strings.Cut(recipe, "```hcl\n")
@@ -46,7 +46,14 @@ func routeComesBack(t *testing.T) {
 		}
 		return err
 	})
-	remove := func() { s.IP(h, fmt.Sprintf("address del %s/32 dev eth0", s.VIP)) }
+	reconfigure := func() {
+		t.Helper()
+		own := fmt.Sprintf("%s/%d dev eth0", h.Addr, lab.Subnet.Bits())
+		s.IP(h, "address del "+own, fmt.Sprintf("address del %s/32 dev eth0", s.VIP))
+		s.Await(routed)
+		s.IP(h, "address add "+own)
+		s.Holds(routed)
+	}
 
 	hcl := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) +
 		scene.GroupBlock("web", "", s.VIP) + strings.ReplaceAll(recipe, "10.77.0.100", s.VIP.String()) +
@@ -55,19 +62,16 @@ func routeComesBack(t *testing.T) {
 	start := func() *lab.Process { return s.StartFrom(h, file, scene.Restartable) }
 	p := start()
 	s.Await(routed)
-	remove()
-	s.Await(routed)
+	reconfigure()
 
 	s.Configure(h, hcl+noting("group", "on = [\"acquired\", \"rebound\"]\ngroups = [\"web\"]"))
 	s.Signal(p, syscall.SIGHUP)
 	s.Await(scene.Logs(p, "configuration reloaded", 1))
-	remove()
-	s.Await(routed)
+	reconfigure()
 	s.Await(wrote("group", "rebound"))
 
 	s.Replace(p, syscall.SIGINT, start)
-	remove()
-	s.Await(routed)
+	reconfigure()
 	s.Await(wrote("group", "rebound rebound"))
 	s.Holds(wrote("others", "acquired"))
 }
