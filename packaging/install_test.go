@@ -55,6 +55,7 @@ func TestMakeInstall(t *testing.T) {
 		"fish/vendor_completions.d/consul-vip.fish":    "completions/consul-vip.fish",
 		"zsh/site-functions/_consul-vip":               "completions/_consul-vip",
 		"doc/consul-vip/examples/without-sandbox.conf": "../examples/without-sandbox.conf",
+		"doc/consul-vip/examples/10-selinux.conf":      "../examples/10-selinux.conf",
 		"doc/consul-vip/examples/full.hcl":             "../examples/full.hcl",
 	} {
 		assert.Equal(t, read(t, source), read(t, prefix, "share", installed), installed)

@@ -88,20 +88,28 @@ func stopsAndStartsConsul(b *scene.System) string {
 func TestPackageOverARelease(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
-	scene.Tries(t, func(t *testing.T) { installsOverARelease(t, "") })
+	scene.Tries(t, func(t *testing.T) { installsOverARelease(t, nil, nil) })
 }
 
 // TestPackageOverAReleaseWithDropIns does the same on hosts that have a drop-in of the examples.
 func TestPackageOverAReleaseWithDropIns(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
-	for _, name := range []string{"see-processes.conf", "without-sandbox.conf"} {
-		scene.RunTries(t, name, func(t *testing.T) { installsOverARelease(t, name) })
+	example := func(name string) map[string]string { return map[string]string{name: scene.Example(t, name)} }
+	released := map[string]string{withoutSandbox: releasedWithoutSandbox(t)}
+	for name, tt := range map[string]struct{ before, brought map[string]string }{
+		"see-processes.conf":             {before: example("see-processes.conf")},
+		withoutSandbox:                   {before: example(withoutSandbox)},
+		"the rpm":                        {brought: example(forSELinux)},
+		"the rpm and the copy of 0.12.0": {before: released, brought: example(forSELinux)},
+	} {
+		scene.RunTries(t, name, func(t *testing.T) { installsOverARelease(t, tt.before, tt.brought) })
 	}
 }
 
-// installsOverARelease takes the name of a drop-in, or "" for none.
-func installsOverARelease(t *testing.T, example string) {
+// installsOverARelease takes the texts of drop-ins by their names: the operator's, which let the agent see processes, and
+// those that arrive with the new package, as in the rpm.
+func installsOverARelease(t *testing.T, before, brought map[string]string) {
 	old := releases.Last().Version
 	debs := map[string]string{"/old.deb": scene.ReleasedFile(t, releases.Commit(old), "deb"), "/new.deb": releaseFile(t, "*.deb")}
 	s := scene.New(t)
@@ -109,8 +117,8 @@ func installsOverARelease(t *testing.T, example string) {
 	for _, b := range []*scene.System{b1, b2} {
 		dpkg(b, "--install", "/old.deb")
 		hcl := s.HCL(scene.ByDefault)
-		if example != "" {
-			write(b, dropIns+example, scene.Example(t, example))
+		if before != nil {
+			writeDropIns(b, before)
 			b.Does("systemctl", "daemon-reload")
 			c := scene.ByDefault
 			c.VIP = `require = ["journal"]` + "\n" + `when_none_fit = "release"` // so the address needs the drop-in
@@ -125,9 +133,11 @@ func installsOverARelease(t *testing.T, example string) {
 	s.RestartClient()
 	s.Await(s.OwnedBy(b1.Host))
 	session, events := s.Store.Session(), s.Addresses.Monitor(b1.Host)
+	writeDropIns(b1, brought)
+	writeDropIns(b2, brought)
 	b1.Adopts(func() { upgrades(b1) }, b1.Logs("address adopted"))
 	upgrades(b2)
-	if example != "" {
+	if before != nil {
 		s.Await(checksAre(b1, map[string]bool{"journal": true}))
 	}
 	s.Equal(session, s.Store.Session())

@@ -20,19 +20,29 @@ import (
 func TestRestartMovesNothing(t *testing.T) {
 	t.Parallel()
 	scene.NeedsSystemd(t)
-	scene.Tries(t, restartMovesNothing)
+	scene.Tries(t, func(t *testing.T) { restartMovesNothing(t) })
 }
 
-func restartMovesNothing(t *testing.T) {
+// TestRestartWithTheDropInForSELinux does the same with the unit of the rpm, whose restart empties the runtime directory.
+func TestRestartWithTheDropInForSELinux(t *testing.T) {
+	t.Parallel()
+	scene.NeedsSystemd(t)
+	scene.Tries(t, func(t *testing.T) {
+		owner := restartMovesNothing(t, forSELinux)
+		owner.Does("sh", "-ec", "test -d /run/consul-vip; test ! -L /run/consul-vip") // Red Hat's policy forbids the link
+	})
+}
+
+func restartMovesNothing(t *testing.T, examples ...string) *scene.System {
 	s := scene.NewDual(t, scene.SharedLab(t))
 	const hook = "hook \"diary\" {\non = [\"acquired\", \"pre_release\", \"released\", \"lost\"]\ncommand = [\"true\"]\n}\n"
 	hcl := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) + hook + "group \"both\" {\n"
 	for _, vip := range s.VIPs {
 		hcl += scene.Block(vip)
 	}
-	owner := s.BootShipped(s.Servers[0], hcl+"}\n")
+	owner := s.BootShipped(s.Servers[0], hcl+"}\n", examples...)
 	s.Await(s.Addresses.AllOn(owner.Host, s.VIPs...))
-	standby := s.BootShipped(s.Servers[1], hcl+"}\n")
+	standby := s.BootShipped(s.Servers[1], hcl+"}\n", examples...)
 	s.Await(s.Store.AllContend(standby.Host))
 	s.Settled()
 	hooks := func(event string) int { return strings.Count(owner.Journal("debug"), "a hook has run: event="+event) }
@@ -73,6 +83,7 @@ func restartMovesNothing(t *testing.T) {
 	owner.Configure(strings.Replace(hcl, `session_ttl = "30s"`, `session_ttl = "31s"`, 1) + "}\n")
 	restartHandsOver(owner, standby, "consul.session_ttl has changed")
 	s.Await(scene.Expect("the released hooks", func() error { return counted(hooks("released"), len(s.VIPs)) }))
+	return owner
 }
 
 // restartHandsOver restarts an owner that cannot leave its addresses to the next process, for a reason.

@@ -81,7 +81,7 @@ func runsScripts(t *testing.T) {
 	stays("systemctl restart consul-vip")
 	s.Equal(daemon, owner.Does("pgrep", "-F", "/run/daemon.pid"), "the daemon after a restart of the agent")
 
-	stays("rm " + dropIns + "without-sandbox.conf; systemctl daemon-reload; systemctl restart consul-vip")
+	stays("rm " + dropIns + withoutSandbox + "; " + reloadAndRestart)
 	s.Await(checksAre(owner, confined))
 	s.CLI.Found(doctor(owner), "sandbox", "skipped")
 

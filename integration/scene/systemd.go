@@ -27,9 +27,9 @@ type System struct {
 	Dir   string // of the configuration
 }
 
-// BootShipped boots a host that runs the unit exactly as it is shipped, with a configuration. The unit's state
-// directory outlasts the boot.
-func (s *Scene) BootShipped(h *lab.Host, hcl string) *System {
+// BootShipped boots a host that runs the unit exactly as it is shipped, with a configuration and these drop-ins of the
+// examples. The unit's state directory outlasts the boot.
+func (s *Scene) BootShipped(h *lab.Host, hcl string, dropIns ...string) *System {
 	s.T.Helper()
 	b := &System{Scene: s, Host: h, Dir: filepath.Join(h.Dir, s.Name)}
 	b.Configure(hcl)
@@ -37,9 +37,13 @@ func (s *Scene) BootShipped(h *lab.Host, hcl string) *System {
 	s.NoError(err)
 	disk := b.Dir + "-disk"
 	s.NoError(os.MkdirAll(disk, 0o700))
-	b.Boot(map[string]string{
+	files := map[string]string{
 		"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.Dir, "/etc/systemd/system/" + Unit: file, "/var/lib/private/": disk,
-	}, Unit)
+	}
+	for _, name := range dropIns {
+		files["/etc/systemd/system/"+Unit+".d/"+name] = filepath.Join(filepath.Dir(file), name)
+	}
+	b.Boot(files, Unit)
 	return b
 }
 

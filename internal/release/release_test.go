@@ -120,7 +120,7 @@ func TestArchive(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	dir = filepath.Join(dir, strings.TrimSuffix(name, ".tar.gz"))
 	for _, file := range []string{"LICENSE", "NOTICES", "CHANGELOG.md", "examples/full.hcl", "examples/consul-vip.service",
-		"examples/consul-shutdown.conf", "examples/without-sandbox.conf", "packaging/man/consul-vip.1"} {
+		"examples/consul-shutdown.conf", "examples/without-sandbox.conf", "examples/10-selinux.conf", "packaging/man/consul-vip.1"} {
 		require.FileExists(t, filepath.Join(dir, file))
 	}
 	require.NoFileExists(t, filepath.Join(dir, "examples/alerts_test.yml"))
