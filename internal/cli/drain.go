@@ -203,16 +203,12 @@ func (c *undrainCommand) Run(args []string) int {
 			return err
 		}
 		text := node + " may take addresses again"
-		keys, unread := o.State(ctx) // only for hints, so a failure is none of the command
+		keys, unread := o.State(ctx) // only for the text, so a failure is none of the command
 		if !was {
 			text = node + " was not drained"
 			if unread == nil {
 				if err := notOneNode(keys, node); err != nil {
 					return err
-				}
-				meant := slices.DeleteFunc(operator.Lookalikes(keys, node), func(other string) bool { return !keys.Drained(other) })
-				if len(meant) > 0 {
-					return fmt.Errorf("nothing is undrained, because there is no member %s; did you mean %s?", node, strings.Join(meant, " or "))
 				}
 				text += operator.DidYouMean(node, slices.AppendSeq(slices.Collect(maps.Keys(keys.Members)), maps.Keys(keys.Drains)))
 			}

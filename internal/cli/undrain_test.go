@@ -65,3 +65,10 @@ func TestUndrainFailsIfALookalikeStaysDrained(t *testing.T) {
 		}
 	}
 }
+
+// After a reboot, the drained host's agent may not have joined yet.
+func TestUndrainFailsIfALookalikeIsDrainedAndAway(t *testing.T) {
+	consul := serveKV(t, pair{"web/.drain/h1", nil, ""})
+	var out bytes.Buffer
+	assert.Equal(t, exitFailure, run(strings.Fields("undrain -prefix=web -node=h1.example.org -http-addr="+consul.URL), &out, &out), &out)
+}

@@ -2,6 +2,8 @@ package operator
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"net"
 	"regexp"
 	"slices"
@@ -38,10 +40,14 @@ func host(node string) string {
 // Lookalikes returns the members whose names differ from a name only in letter case or by a domain, in order. It returns
 // none if a member has the name itself.
 func Lookalikes(s *state.State, name string) (nodes []string) {
+	return lookalikes(s, name, maps.Keys(s.Members))
+}
+
+func lookalikes(s *state.State, name string, among iter.Seq[string]) (nodes []string) {
 	if _, member := s.Members[name]; member {
 		return nil
 	}
-	for node := range s.Members {
+	for node := range among {
 		if host(node) == host(name) {
 			nodes = append(nodes, node)
 		}
