@@ -24,13 +24,13 @@ func (*drainCommand) Synopsis() string { return "Move all addresses off a node" 
 func (c *drainCommand) Help() string {
 	f, _ := c.flags(nil)
 	return help("drain [-node=NODE] [-force] [options]", `
-  Makes a node transfer all its addresses to other nodes, and take none
-  until "consul-vip undrain". The node keeps an address as long as no other node
-  is eligible and fit for it. The command waits until the node has transferred all
-  other addresses, also if it has lost Consul and a takeover is under way. The
-  node stays drained when its agent restarts, and you can drain a node before its
-  agent starts: the drain is a key, whose value does not matter. This command does
-  the same:
+  Makes a node transfer all its addresses to other nodes, and take none until
+  "consul-vip undrain". The node keeps an address as long as no other node is
+  eligible and fit for it, and for what the node holds of its group. The command
+  waits until the node has transferred all other addresses, also if it has lost
+  Consul and a takeover is under way. The node stays drained when its agent
+  restarts, and you can drain a node before its agent starts: the drain is a key,
+  whose value does not matter. This command does the same:
 
     consul kv put consul-vip/.drain/h1
 
