@@ -60,7 +60,7 @@ var gateLabTests = []string{
 	"TestConformity", "TestAccess",
 	"TestServiceDies", "TestFlappingTakesNoAddressDown", "TestCrashLoopGetsNoAddressBack", "TestConsulAgentOfAService",
 	"TestHooks", "TestReloadOfChecksAndHooks", "TestPool",
-	"TestReloadRefused", "TestDrain", "TestMove", "TestDoctor", "TestHistory", "TestImportedInstance", "TestSecondOwnerIsReported",
+	"TestReloadRefused", "TestDrain", "TestRollingReboot", "TestMove", "TestDoctor", "TestHistory", "TestImportedInstance", "TestSecondOwnerIsReported",
 	"TestConsulRestart", "TestAgentRestart", "TestKeepThroughOutage", "TestFailoverOfTheLeader", "TestFailoverDuringAnOutage",
 	"TestWaitBesideKeepalived", "TestGroupMovesAsOne", "TestCarrierLost", "TestPreempt",
 
