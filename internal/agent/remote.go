@@ -47,8 +47,10 @@ func (a *agent) markRemote(slots map[netip.Addr]*slot) {
 		cfg, w := s.vip.Config(), &s.subnet
 		here, _ := s.vip.Link().State()
 		inside := slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) })
-		w.owned = w.owned || inside
-		if !w.owned { // a neighbor does not make up for a lost address, whose routes may have gone with it
+		// A virtual IP that keepalived has bound is no own address. Only after start do the slots tell which those are.
+		w.owned = w.owned || a.slots[addr] == s &&
+			slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) && a.slots[p.Addr()] == nil })
+		if !w.owned && !inside { // a neighbor does not make up for a lost address, whose routes may have gone with it
 			addressed := slices.ContainsFunc(here.Identity.Addrs, func(p netip.Prefix) bool { return p.Addr().Is4() == addr.Is4() })
 			routes := addressed || addr.Is6() && here.Identity.Gateway6.IsValid() // or this host could answer no client
 			inside = cfg.Interface == "" || routes && peer.NeighborHasSubnet(addr, here.Identity.Addrs, others())

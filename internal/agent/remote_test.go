@@ -62,6 +62,20 @@ func TestHostThatLosesItsOwnAddressRanksAsOutside(t *testing.T) {
 	}
 }
 
+// In a migration, keepalived has bound the virtual IPs of a routed block, in which only another member has an address of its own.
+func TestVirtualIPOfAnotherProgramIsNoOwnAddress(t *testing.T) {
+	const first, second = "203.0.113.5", "203.0.113.6"
+	prepare := func(h *fakeHost) {
+		h.keys.Set(otherHas(`["10.0.0.2/24","203.0.113.2/29"]`))
+		h.identity = map[int]netif.Identity{7: {Addrs: fixture.Prefixes("10.0.0.1/24", second+"/29")}}
+	}
+	runFakeHost(t, fixture.Config(t, "", first+` interface = "eth0"`, second+` interface = "eth0"`), prepare, func(h *fakeHost) {
+		h.has("10.0.0.1/24")
+		assert.False(t, h.remoteAfter(time.Minute, first))
+		assert.False(t, h.remoteAfter(0, second))
+	})
+}
+
 func TestEachSubnetHasItsOwnGrace(t *testing.T) {
 	const first, second = "10.0.0.100", "fd00::100"
 	runFakeHost(t, fixture.Config(t, "", first, second), func(h *fakeHost) { h.keys.Set(otherHas(bothSubnets)) }, func(h *fakeHost) {
