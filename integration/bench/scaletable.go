@@ -128,7 +128,6 @@ const idleText = `consul-vip spreads the addresses over three hosts. keepalived 
 
 `
 
-const movesText = `The longest gap is mostly a wait for one of the lab's processors, and can differ tenfold between runs.
-On a busy host, the time of a takeover of thousands of addresses can grow faster than their number.
+const movesText = `On a busy host, a takeover's time can grow faster than the number of addresses.
 
 `
