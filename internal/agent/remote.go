@@ -47,7 +47,7 @@ func (a *agent) markRemote(slots map[netip.Addr]*slot) {
 		cfg, w := s.vip.Config(), &s.subnet
 		here, _ := s.vip.Link().State()
 		inside := slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) })
-		// A virtual IP that keepalived has bound is no own address. Only after start do the slots tell which those are.
+		// A virtual IP that keepalived has bound is no own address. While this slot starts, others may not exist yet.
 		w.owned = w.owned || a.slots[addr] == s &&
 			slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(addr) && a.slots[p.Addr()] == nil })
 		if !w.owned && !inside { // a neighbor does not make up for a lost address, whose routes may have gone with it
