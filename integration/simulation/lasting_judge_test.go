@@ -23,7 +23,7 @@ const (
 type aftermath struct {
 	layout lastingLayout
 	story  story
-	before role // the owner before the last condition
+	before role // the owner of all addresses before the last condition
 
 	owners   [][]role // who answers for each address
 	changes  int      // binds and unbinds since the last condition began
