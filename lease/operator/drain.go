@@ -112,12 +112,11 @@ func leaving(s *state.State, vip, node string) bool {
 func (d *drain) result(s *state.State) Drained {
 	_, member := s.Members[d.node]
 	result := Drained{Member: member, Moved: d.moved, Filtered: s.Filtered}
-	for other := range s.Members {
+	for _, other := range slices.Sorted(maps.Keys(s.Members)) {
 		if other != d.node {
 			result.Others = append(result.Others, other)
 		}
 	}
-	slices.Sort(result.Others)
 	for _, vip := range s.Names() {
 		switch _, owner := s.Owner(vip); {
 		case owner == d.node:
@@ -149,7 +148,7 @@ const notMoved = "it has not moved yet"
 // whyKept is why a node still holds an address.
 func whyKept(s *state.State, vip, node string) string {
 	to, successor := s.Successor(vip, node)
-	switch others := s.Contenders(vip); {
+	switch others := slices.DeleteFunc(s.Contenders(vip), func(other string) bool { return other == node }); {
 	case s.Pin(vip) != "":
 		return s.PinText(vip)
 	case s.Filtered:
@@ -160,9 +159,9 @@ func whyKept(s *state.State, vip, node string) string {
 		return fmt.Sprintf("no other member is fit; %s: %s", to.Node, s.WhyUnfit(vip, to.Node))
 	case successor:
 		return "no other member can take its whole group; " + whyNotWhole(s, vip, node, to.Node)
-	case !slices.ContainsFunc(others, func(other string) bool { return other != node }):
+	case len(others) == 0:
 		return strings.Join(append([]string{"no other member contends for it"}, s.Obstacles(vip)...), "; ")
-	case slices.ContainsFunc(others, func(other string) bool { return other != node && !s.Drained(other) }):
+	case slices.ContainsFunc(others, func(other string) bool { return !s.Drained(other) }):
 		return "no other member can take it" // their hosts do not answer
 	}
 	return "all other members are drained"
