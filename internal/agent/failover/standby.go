@@ -77,7 +77,7 @@ func (e *Elector) stepVacancy(ctx context.Context, keys *leasestate.State, s Loc
 	if wait := e.untilTurn(keys, fit, group); wait > 0 {
 		return min(wait, interval)
 	}
-	own := signal{kind: kindBid, unfit: e.wantsToLeave(s), value: uint32(keys.Index)}
+	own := signal{kind: kindBid, unfit: !fit || group == groupElsewhere, value: uint32(keys.Index)}
 	if wait := e.inviteVetoes(ctx, own); wait > 0 {
 		return wait
 	}
