@@ -71,13 +71,13 @@ func (s situation) failureUnnoticed() bool {
 	return slices.ContainsFunc(s.ownersOf(s.addr), func(h *host) bool { return s.healthUnknown(h, s.addr) })
 }
 
-// outsiderDistrusted holds if an owner with Consul has no local check of the address, and each host that could relieve it lacks Consul.
+// outsiderDistrusted holds if only Consul checks the service of an owner with Consul, and each host that could relieve it lacks Consul.
 func (s situation) outsiderDistrusted() bool {
 	distrusts := func(h *host) bool {
 		reaches := s.reachesConsul(h)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return reaches && !slices.ContainsFunc(h.ownChecks(s.addr), isLocal)
+		return reaches && h.asksConsul(s.addr) && !slices.ContainsFunc(h.ownChecks(s.addr), isLocal)
 	}
 	return slices.ContainsFunc(s.ownersOf(s.addr), distrusts) &&
 		!s.anyHost(func(h *host) bool { return s.reachesConsul(h) && s.canServe(h, s.addr) && h.fitFor(s.addr) })

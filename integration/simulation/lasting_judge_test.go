@@ -15,8 +15,11 @@ const (
 	promisedRest   = "An address comes to rest within a minute of the last fault, and moves three times at most until then."
 	promisedOne    = "It then has one owner at most."
 	promisedServed = "If a candidate works, a host that works serves the address and its whole group."
-	promisedKept   = "If no candidate works, the address stays bound, unless `when_none_fit` releases it."
+	promisedKept   = "If there are candidates but none works, the address stays bound, unless `when_none_fit` releases it."
 	promisedLock   = "When all faults have ended, the owner holds the lock."
+
+	// No layout has such an address, so isCandidate does not ask. TestOutsiderNeedsALocalCheck shows the limit.
+	notPromised = "With only a `service` check or a pool, a standby without Consul is no candidate."
 )
 
 // An aftermath is the state that a story has led to.
@@ -82,7 +85,7 @@ func TestPromisesAreInTheManual(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs/reference/failures.md"))
 	require.NoError(t, err)
 	text := strings.Join(strings.Fields(string(page)), " ")
-	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedKept, promisedLock} {
+	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedKept, promisedLock, notPromised} {
 		require.True(t, strings.Contains(text, promise), "the manual does not say: %s", promise)
 	}
 }

@@ -36,13 +36,13 @@ var failoverMutations = []mutation{
 	{
 		"an unfit owner with Consul ignores a standby without it",
 		failoverDir + "outsider.go",
-		"return s.LocalCheck &&", "return false &&",
+		"return !s.NeedsConsul &&", "return false &&",
 		"is down", "TestOutsiderIsOwed",
 	},
 	{
 		"an owner trusts the old result of a standby without Consul",
 		failoverDir + "outsider.go",
-		"return s.LocalCheck &&", "return true &&",
+		"return !s.NeedsConsul &&", "return true &&",
 		"has taken the address", "TestOutsiderNeedsALocalCheck",
 	},
 	{

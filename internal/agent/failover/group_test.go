@@ -79,7 +79,6 @@ func TestHolderWithABrokenGroupLetsAnOutsiderBidFirst(t *testing.T) {
 	for _, whole := range []bool{true, false} {
 		inRig(t, func(t *testing.T, r *rig) {
 			r.addSecondLink("h2", LocalState{Able: whole, Fit: true}, true)
-			r.set(func() { r.standing.LocalCheck = true })
 			r.elector.outsiders.heardAt.Store(new(time.Now()))
 			began := time.Now()
 			r.elector.awaitOutsider(t.Context())

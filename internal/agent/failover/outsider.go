@@ -35,7 +35,7 @@ func (o *outsiders) heardWithin(d time.Duration) bool {
 // hearsOutsider reports whether there is an outsider that can tell whether its service works. If only Consul checks that service,
 // the outsider still has an old result, and might take the address with a dead service. Any goroutine may call it.
 func (e *Elector) hearsOutsider(s LocalState) bool {
-	return s.LocalCheck && e.outsiders.heardWithin(outsiderPeriods*e.cluster.period())
+	return !s.NeedsConsul && e.outsiders.heardWithin(outsiderPeriods*e.cluster.period())
 }
 
 // needsOutsider reports whether only an outsider could relieve this owner, because the lock has no fit member to go to. An owner

@@ -46,7 +46,7 @@ func TestUnfitOwnerLeavesTheAddressToAnOutsider(t *testing.T) {
 				r.keys.Set(keysOf(append(tt.others, heldBy("h2"), member(h2))...))
 				r.hear(h3, signal{kind: kindPoll})
 				r.pass(tt.silence)
-				r.set(func() { r.standing.Fit, r.standing.LocalCheck = tt.fit, !tt.onlyService })
+				r.set(func() { r.standing.Fit, r.standing.NeedsConsul = tt.fit, tt.onlyService })
 				assert.Equal(t, tt.leaves, r.lastSignal() == signal{kind: kindServing, unfit: true}, "it asks for offers at once")
 				if tt.silence == 0 || tt.leaves { // a silent host makes no offer
 					r.hear(h3, signal{kind: kindOffer})
@@ -66,7 +66,7 @@ func TestUnfitHolderLetsAnOutsiderBidFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				r.keys.Set(keysOf(heldBy("h1"), member(h1), member(h2), former(h3)))
-				r.set(func() { r.standing.Fit, r.standing.LocalCheck = tt.fit, !tt.onlyService })
+				r.set(func() { r.standing.Fit, r.standing.NeedsConsul = tt.fit, tt.onlyService })
 				r.hear(h3, signal{kind: kindPoll})
 				began := time.Now()
 				require.NotNil(t, <-r.awaitClearance(true), "no outsider has bid")
