@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,8 +18,11 @@ import (
 // inner is the routers' second link.
 const inner = "eth1"
 
-// startRouters starts two hosts with a group on two links. The client visits the address on the first link.
-func startRouters(t *testing.T, onOutage string) (s site, owner, standby *lab.Host) {
+// subnetGrace is how long a host may lack its own address before it ranks last.
+const subnetGrace = 3 * time.Second
+
+// startRouters starts two hosts with a group on two links, and more lines for its block. The client is on both links.
+func startRouters(t *testing.T, lines ...string) (s site, owner, standby *lab.Host) {
 	cluster := lab.Clients.Cluster()
 	cluster.Hosts = 2
 	s = newSite(scene.NewWith(t, scene.OwnLab(t, cluster), scene.EveryAddress, scene.IPv4.Next(), scene.Addr(10, 98, 0, 100)))
@@ -25,7 +30,7 @@ func startRouters(t *testing.T, onOutage string) (s site, owner, standby *lab.Ho
 	witness := scene.Addr(10, 98, 0, 254) // without one, the standby could not take the second address without Consul
 	s.NoError(s.Client.AddAddress("eth0", netip.PrefixFrom(witness, 24)))
 	deadMan := fmt.Sprintf("dead_man = %q", scene.DeadMan)
-	group := fmt.Sprintf("group \"router\" {\n%s\non_outage = %q\n%s%s}\n", scene.RequireWeb, onOutage,
+	group := fmt.Sprintf("group \"router\" {\n%s\n%s%s}\n", strings.Join(lines, "\n"),
 		scene.Block(s.VIPs[0], deadMan), scene.Block(s.VIPs[1], deadMan, fmt.Sprintf("host_check { witnesses = [%q] }", witness)))
 	for i, h := range s.Servers {
 		s.NoError(h.SetSysctl("net/ipv4/conf/all/arp_ignore", "1")) // else each link would answer for the other's addresses
@@ -42,30 +47,42 @@ func startRouters(t *testing.T, onOutage string) (s site, owner, standby *lab.Ho
 }
 
 // TestGroupMovesToAnOutsider pulls one of the owner's cables while the standby has no Consul agent. The owner is still fit for the
-// other address, and must not take it back.
+// address on the other link, which the client visits, and must neither keep it nor take it back.
 func TestGroupMovesToAnOutsider(t *testing.T) {
-	t.Parallel()
-	s, owner, standby := startRouters(t, "failover")
-	s.NoError(s.Cluster.Of(standby).Kill())
-	s.AwaitWithin(2*scene.Soon, s.HTTP.MetricIs(owner, "members", 1))
+	for name, tt := range map[string]struct {
+		require, pulled string
+		visited         int
+	}{
+		"with a check":                     {scene.RequireWeb, inner, 0},
+		"without a check, the inner cable": {"", inner, 0}, // docs/recipes/routers.md
+		"without a check, the outer cable": {"", "eth0", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, owner, standby := startRouters(t, tt.require, `on_outage = "failover"`)
+			s.NoError(s.Cluster.Of(standby).Kill())
+			s.AwaitWithin(2*scene.Soon, s.HTTP.MetricIs(owner, "members", 1))
 
-	began, stop := time.Now(), s.visit()
-	s.NoError(owner.Unplug(inner))
-	s.AwaitWithin(2*scene.Soon, s.Addresses.AllOn(standby, s.VIPs...))
-	events := s.Addresses.Monitor(standby)
-	s.Pass(18 * time.Second) // a fit holder of the lock would take the address after 15 s
-	pages := stop()
-	s.noLongGap(began, pages)
-	s.Equal([]string{owner.Name, standby.Name}, hostsOf(pages))
-	for _, vip := range s.VIPs {
-		s.Holds(scene.Removed(events, vip, false))
+			began, stop := time.Now(), s.visitAt(s.VIPs[tt.visited])
+			s.Pass(scene.Calm)
+			s.NoError(owner.Unplug(tt.pulled))
+			s.AwaitWithin(2*scene.Soon, s.Addresses.AllOn(standby, s.VIPs...))
+			events := s.Addresses.Monitor(standby)
+			s.Pass(18 * time.Second) // a fit holder of the lock would take the address after 15 s
+			pages := stop()
+			s.noLongGap(began, pages)
+			s.Equal([]string{owner.Name, standby.Name}, hostsOf(pages))
+			for _, vip := range s.VIPs {
+				s.Holds(scene.Removed(events, vip, false))
+			}
+		})
 	}
 }
 
 // TestDrainKeepsAGroupWhole drains the owner while the standby lacks one of the group's links.
 func TestDrainKeepsAGroupWhole(t *testing.T) {
 	t.Parallel()
-	s, owner, standby := startRouters(t, "release")
+	s, owner, standby := startRouters(t, scene.RequireWeb)
 	s.NoError(standby.Unplug(inner))
 	s.Await(s.CLI.StatusSays(owner, standby.Name+" cannot take it"))
 
@@ -86,7 +103,6 @@ func TestDrainKeepsAGroupWhole(t *testing.T) {
 
 // TestOwnerLosesItsOwnAddress ends the hosts' leases, while Consul has a network of its own.
 func TestOwnerLosesItsOwnAddress(t *testing.T) {
-	const grace = 3 * time.Second
 	for _, f := range scene.Families {
 		t.Run(f.Name, func(t *testing.T) {
 			t.Parallel()
@@ -110,10 +126,10 @@ func TestOwnerLosesItsOwnAddress(t *testing.T) {
 			events := s.Addresses.Monitor(owner)
 			lose(owner)
 			lose(standby)
-			s.Pass(2 * grace)
+			s.Pass(2 * subnetGrace)
 			regain(standby)
 			regain(owner)
-			s.Pass(grace + scene.Calm)
+			s.Pass(subnetGrace + scene.Calm)
 			s.Await(served(s.Scene, owner))
 			s.Holds(scene.Removed(events, s.VIP, false))
 
@@ -124,8 +140,51 @@ func TestOwnerLosesItsOwnAddress(t *testing.T) {
 			pages := stop()
 			s.Equal([]string{standby.Name}, hostsOf(pages))
 			s.T.Logf("the first page came after %s", pages[0].at.Sub(began))
-			s.noLongGap(began.Add(grace), pages)
+			s.noLongGap(began.Add(subnetGrace), pages)
 			s.Await(s.CLI.NoteSays(standby, owner.Name+" is not fit: the host is outside the address's subnet"))
+		})
+	}
+}
+
+// otherAddress is keepalived's configuration for another address of the routed block.
+const otherAddress = `vrrp_instance OTHER {
+  version 3
+  interface eth0
+  virtual_router_id 62
+  advert_int 0.1
+  virtual_ipaddress {
+    10.97.0.101/24
+  }
+}
+`
+
+// TestStandbyOnceHadTheSubnet has a routed block in which only the owner has a fixed address. On the standby, keepalived lets go of
+// another address of that block. The standby can still answer clients, so it must replace a dead service.
+func TestStandbyOnceHadTheSubnet(t *testing.T) {
+	for name, vip := range map[string]string{"by the subnet": "", "with interface": `interface = "eth0"`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := lab.Clients.Cluster()
+			cluster.Hosts = 2
+			s := newSite(scene.NewWith(t, scene.OwnLab(t, cluster), scene.EveryAddress, scene.Addr(10, 97, 0, 100)))
+			owner, standby := s.Servers[0], s.Servers[1]
+			s.IP(s.Client, "route add 10.97.0.0/24 dev eth0")
+			s.NoError(owner.AddAddress("eth0", netip.MustParsePrefix("10.97.0.2/24")))
+			s.startAgent(owner, s.ConsulVIP, vip)
+			s.Await(served(s.Scene, owner))
+			keepalived := s.Services.Keepalived(standby, otherAddress)
+			s.Await(scene.Outputs(keepalived, "Entering MASTER STATE"))
+			s.startAgent(standby, s.ConsulVIP, vip)
+
+			s.Signal(keepalived, syscall.SIGTERM)
+			s.Await(scene.Ended(keepalived))
+			s.Pass(subnetGrace + scene.Calm)
+
+			began, stop := time.Now(), s.visit()
+			s.crash(owner)
+			s.Await(served(s.Scene, standby))
+			s.Pass(scene.Calm)
+			s.noLongGap(began, stop())
 		})
 	}
 }

@@ -77,7 +77,10 @@ type page struct {
 }
 
 // visit lets the client fetch one page after the other. stop returns those that it got.
-func (s site) visit() (stop func() []page) {
+func (s site) visit() (stop func() []page) { return s.visitAt(s.VIP) }
+
+// visitAt is visit for any address.
+func (s site) visitAt(addr netip.Addr) (stop func() []page) {
 	const patience = 250 * time.Millisecond
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		// A host of the lab makes one connection at a time, so a lost SYN must not hold up the next request.
@@ -91,7 +94,7 @@ func (s site) visit() (stop func() []page) {
 	var visitor sync.WaitGroup
 	visitor.Go(func() {
 		for lab.Sleep(ctx, 20*time.Millisecond) == nil {
-			if response, err := client.Get("http://" + netip.AddrPortFrom(s.VIP, scene.WebPort).String()); err == nil {
+			if response, err := client.Get("http://" + netip.AddrPortFrom(addr, scene.WebPort).String()); err == nil {
 				if name, err := io.ReadAll(response.Body); err == nil {
 					pages = append(pages, page{time.Now(), string(name)})
 				}

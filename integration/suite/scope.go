@@ -68,7 +68,7 @@ var gateLabTests = []string{
 	"TestResetOfAllClients", "TestLockFiltered", "TestPausedWithoutLeader", "TestConsulSlow", "TestNoDescriptorsLeft",
 	"TestLogNotWritten", "TestLittleMemory", "TestNewNodeID", "TestWaitBesideALostCarrier",
 	"TestRouteComesBack", "TestServiceDiesBesideAnOutsider", "TestOwnerPausesBesideAnOutsider",
-	"TestGroupMovesToAnOutsider", "TestDrainKeepsAGroupWhole", "TestOwnerLosesItsOwnAddress",
+	"TestGroupMovesToAnOutsider", "TestDrainKeepsAGroupWhole", "TestOwnerLosesItsOwnAddress", "TestStandbyOnceHadTheSubnet",
 }
 
 // longScripts are the tests of the simulation that need a processor for 2 s or more. They are not in the core, whose

@@ -11,7 +11,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
-	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 	"github.com/consul-vip/consul-vip/lease/state"
 )
 
@@ -135,16 +134,7 @@ func startKeepalived(s *scene.Scene, h *lab.Host, advert string, options ...stri
 	for _, vip := range s.VIPs[1:] {
 		others += vip.String() + "\n"
 	}
-	file, err := h.WriteFile(s.Name+"-keepalived.conf", fmt.Appendf(nil, config, priority, advert, strings.Join(options, "\n"), s.VIPs[0], others))
-	s.NoError(err)
-	p := s.Launch(h, "keepalived", lab.Command{Args: []string{
-		needs.Program(s.T, "keepalived"), "-n", "-l", "-G", "-f", file, "-p", file + ".pid", "-r", file + ".vrrp.pid",
-	}})
-	s.T.Cleanup(func() { // a kill would leave the addresses bound
-		_ = p.Signal(syscall.SIGTERM) // an error says that it has ended
-		s.Await(scene.Ended(p))
-	})
-	return p
+	return s.Services.Keepalived(h, fmt.Sprintf(config, priority, advert, strings.Join(options, "\n"), s.VIPs[0], others))
 }
 
 // stopKeepalived returns when keepalived has removed its addresses.
