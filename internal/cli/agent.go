@@ -37,7 +37,7 @@ func (c *agentCommand) Help() string {
   Competes for the lock of every configured address. While it holds the lock of
   an address, it binds and announces that address. It runs until SIGTERM or
   SIGINT stops it. A lost lock, session or address, or an address conflict, also
-  ends it, and the scheduler must then start it again.
+  ends it, and systemd or Nomad must then start it again.
 
   The CONSUL_VIP_... environment variables set the keys that the files omit:
   CONSUL_VIP_LOG_LEVEL, CONSUL_VIP_CONSUL_PREFIX, and for every address
