@@ -111,7 +111,7 @@ func (rs scaleResults) section() string {
 		func(f figure, c scaleCase) string { return rs.cell(c, f) })
 	return scaleSection.heading() +
 		part("Memory and CPU at rest", idleText, grid(scaleCases, idleStep.figures, rs.cell)) +
-		part("Start, takeover and reload", movesText, times)
+		part("Start, takeover and reload", "", times)
 }
 
 // restPart returns the part of the page with one address.
@@ -125,9 +125,5 @@ needs alone. With adverts every 60 ms, keepalived notices a dead host as soon as
 `
 
 const idleText = `consul-vip spreads the addresses over three hosts. keepalived has them all in one VRRP instance on one host.
-
-`
-
-const movesText = `On a busy host, a takeover's time can grow faster than the number of addresses.
 
 `

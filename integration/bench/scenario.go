@@ -38,7 +38,7 @@ const (
 	lossInOutage  = "power loss while Consul is down"
 	minuteOutage  = "Consul is down for a minute"
 	powerCut      = "power cut, Consul stays down"
-	busyPort      = "power loss, busy ports"
+	busyPort      = "power loss on a congested network"
 	slowGateway   = "power loss, slow gateway"
 	flooded       = "flood"
 	switchStall   = "after a stall of the switch"

@@ -27,7 +27,8 @@ const reactionText = `
 After a foreign claim, consul-vip unbound the address in %s ms.
 `
 
-const framesText = `These are the most ARP frames, or pings, that a host with one address sent in one second.
+const framesText = `These are the most ARP frames, or pings, that a host with one address sent in one second. They include the runs with congestion
+and with a source filter.
 
 `
 
