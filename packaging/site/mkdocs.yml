@@ -47,6 +47,7 @@ nav:
       - Protocol: internals/protocol.md
       - Failover without Consul: internals/failover.md
       - Longest times without an owner: internals/bounds.md
+      - Faults that last: internals/lasting-faults.md
       - Rare cases: internals/rare-cases.md
       - Formats: internals/formats.md
       - Testing: internals/testing.md
