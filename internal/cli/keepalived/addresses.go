@@ -75,6 +75,8 @@ func (i *instance) addVIP(d *directive, prefix netip.Prefix) (err error) {
 			}
 		case len(options) > 1 && options[0] == "scope" && options[1] == scope(prefix.Addr()):
 			options = options[1:]
+		case len(options) > 1 && options[0] == "preferred_lft" && options[1] == "0" && prefix.Addr().Is6():
+			options = options[1:] // the agent binds every IPv6 address that way
 		default:
 			others = true
 		}

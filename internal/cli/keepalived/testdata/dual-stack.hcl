@@ -30,8 +30,6 @@ group "V4" {
 # - line 18, state: the lock in Consul decides which host begins.
 # - line 20, virtual_router_id: the address itself names the lock in Consul.
 # - line 22, version: there is no VRRP.
-# - Warning: line 26, 2001:db8:1::11/64: all that follows the address is left out, except dev:
-#   an address has no label and no other options.
 group "V6" {
   priority      = 55 # 255 - 200
   preempt       = true
