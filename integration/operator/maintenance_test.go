@@ -34,7 +34,7 @@ func TestForgottenDrain(t *testing.T) {
 	s.Faults.PowerOff(h1)
 	s.Await(s.CLI.NoteSays(h2, "all members are drained"))
 	problem := s.CLI.Found(s.CLI.Doctor(h2), "owners", "problem")
-	s.Contains(problem.Found, "all members are drained")
+	s.Contains(problem.Found, "all members that could take it are drained")
 	s.NotContains(s.CLI.Succeed(h2, "drain", "-node=h1"), "->", "the record names the dead host, and no takeover is to come")
 
 	s.Shell(h2, problem.Fix)

@@ -129,7 +129,7 @@ func hindranceOf(f *Facts, name string, nodes []string) hindrance {
 	case keys.Pin(name) != "":
 		return hindrance{"it is " + keys.PinText(name), operate(f, "unpin") + " " + shell(name)}
 	case len(filter(contenders, keys.Drained)) == len(contenders):
-		return hindrance{"all members are drained", undrain(f, contenders[0])}
+		return hindrance{"all members that could take it are drained", undrain(f, contenders[0])}
 	}
 	return hindrance{}
 }

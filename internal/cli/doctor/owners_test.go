@@ -42,6 +42,8 @@ func TestAPinIsAWarning(t *testing.T) {
 
 func TestAForgottenDrain(t *testing.T) {
 	h1, h2, h3 := member(1, vip4), member(2, vip4), member(3, vip4)
+	replica := member(3)
+	replica.Ineligible = map[string][]string{"check primary: 503": {vip4}}
 	h2Drained := func(session string, members ...leasestate.Member) func(*Facts) {
 		return func(f *Facts) {
 			stored(heldByH1, session, "", members...)(f)
@@ -54,6 +56,7 @@ func TestAForgottenDrain(t *testing.T) {
 	expect(t, "owners", map[string]situation{
 		"the owner serves":   {h2Drained("s1", h1, h2), OK, ""},
 		"the owner has died": {h2Drained("", h2), Problem, "consul-vip undrain -node=h2\n"},
+		"only the primary":   {h2Drained("", h2, replica), Problem, ": all members that could take it are drained\n"},
 		"another can serve":  {h2Drained("", h2, h3), OK, ""},
 	})
 }
