@@ -140,6 +140,7 @@ func TestUnit(t *testing.T) {
 		"Service.AmbientCapabilities":      "CAP_NET_ADMIN CAP_NET_RAW",
 		"Service.CapabilityBoundingSet":    "CAP_NET_ADMIN CAP_NET_RAW",
 		"Service.RestrictAddressFamilies":  "AF_INET AF_INET6 AF_NETLINK AF_PACKET AF_UNIX",
+		"Service.DevicePolicy":             "closed",
 		"Service.TimeoutStopSec":           "10",
 		"Install.WantedBy":                 "multi-user.target",
 	}
@@ -148,7 +149,7 @@ func TestUnit(t *testing.T) {
 	}
 	require.Contains(t, unit["Unit.After"], "network-online.target")
 	require.Contains(t, unit["Unit.After"], "consul.service")
-	for _, key := range []string{"Unit.Requires", "Unit.BindsTo", "Service.PrivateNetwork", "Service.PrivateUsers"} {
+	for _, key := range []string{"Unit.Requires", "Unit.BindsTo", "Service.PrivateDevices", "Service.PrivateNetwork", "Service.PrivateUsers"} {
 		require.NotContains(t, unit, key)
 	}
 }
@@ -157,7 +158,7 @@ func TestUnit(t *testing.T) {
 // is everything.
 func TestUnitIsConfined(t *testing.T) {
 	analyze := needs.Program(t, "systemd-analyze")
-	out, err := exec.CommandContext(t.Context(), analyze, "security", "--no-pager", "--offline=true", "--threshold=20", "consul-vip.service").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), analyze, "security", "--no-pager", "--offline=true", "--threshold=21", "consul-vip.service").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }
 

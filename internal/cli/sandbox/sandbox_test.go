@@ -47,6 +47,7 @@ func TestWithoutSandboxLiftsEveryRestriction(t *testing.T) {
 			}
 		}
 	}
+	assert.Equal(t, "no", dropIn["PrivateDevices"], "PrivateDevices, which copies of the unit of 0.13.0 and older set")
 	assert.Greater(t, WithoutSandbox, SeeProcesses, "systemd reads drop-ins in the order of their names")
 }
 
