@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -129,4 +130,20 @@ func TestSkippedUnitBesideTheJob(t *testing.T) {
 	s.AwaitWithin(2*scene.Soon, s.OwnedBy(b.Host))
 	s.Await(s.Store.MemberOn(b.Host))
 	s.Holds(finds("agent ok .* member", examine))
+}
+
+// TestHookWritesStateWithoutSandbox has without-sandbox.conf from the first start, so systemd never makes the state directory.
+func TestHookWritesStateWithoutSandbox(t *testing.T) {
+	t.Parallel()
+	scene.NeedsSystemd(t)
+	s := scene.New(t)
+	r := &recipe{Scene: s}
+	b := bootWithUnit(s, s.Servers[0])
+	write(b, dropIns+withoutSandbox, scene.Example(t, withoutSandbox))
+	const hook = "hook \"note\" {\non = [\"acquired\"]\ncommand = [\"sh\", \"-c\", \"echo serving >$STATE_DIRECTORY/note\"]\n}\n"
+	b.Configure(s.HCL(scene.Config{}) + hook)
+	fails(b, "test", "-e", stateDirectory)
+	r.does(b, "systemctl daemon-reload; systemctl start consul-vip")
+	s.Await(r.prints(b, "cat "+stateDirectory+"/note", "serving"))
+	s.Equal("700", strings.TrimSpace(b.Does("stat", "--format=%a", stateDirectory)), "the mode of the directory")
 }

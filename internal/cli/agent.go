@@ -129,7 +129,7 @@ func (c *agentCommand) Run(args []string) int {
 		MayIdle:     sigint == interruptAsksNomad, // the mark of the shipped jobs, which run on every client
 		WaitIfBound: wait,
 		Config:      cfg,
-		Disk:        diskOf(cfg, os.Getenv("STATE_DIRECTORY")),
+		Disk:        diskOf(cfg, makeStateDirectory()),
 		Client:      client,
 		Services:    services,
 		Discovery:   services,
@@ -154,10 +154,17 @@ func waitIfBound(value string) (bool, error) {
 	return wait, nil
 }
 
-// diskOf returns where the state is saved, or nil. systemd lists the unit's state directories with colons.
-func diskOf(cfg *config.Config, stateDirectories string) saved.Disk {
-	first, _, _ := strings.Cut(stateDirectories, ":")
-	if dir := cmp.Or(cfg.DataDir, first); dir != "" {
+// makeStateDirectory creates and returns the unit's state directory, if it has one. Hooks may write there, but with
+// without-sandbox.conf systemd does not create it.
+func makeStateDirectory() string {
+	first, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":") // systemd separates several with colons
+	_ = os.MkdirAll(first, 0o700)                                 // if it fails, so does the first write there, which is logged
+	return first
+}
+
+// diskOf returns where the state is saved, or nil.
+func diskOf(cfg *config.Config, stateDirectory string) saved.Disk {
+	if dir := cmp.Or(cfg.DataDir, stateDirectory); dir != "" {
 		return saved.Directory(dir)
 	}
 	return nil

@@ -60,6 +60,7 @@ func TestFilesAndPrograms(t *testing.T) {
 		"config/directory.go",
 		"config/load.go",
 		"internal/agent/saved/disk.go",
+		"internal/cli/agent.go",
 		"internal/cli/doctor/filemodes.go",
 		"internal/cli/doctor/readhost.go",
 		"internal/cli/doctor/readprocesses.go",
