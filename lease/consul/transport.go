@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/consul-vip/consul-vip/internal/lib/bodylimit"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
@@ -51,6 +52,9 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	resp.Body = &limited{resp.Body, maxAnswer}
+	if limit, ok := r.Context().Value(bodylimit.Key{}).(int64); ok {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, limit)
+	}
 	switch status := resp.StatusCode; {
 	case path == txnPath && (status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable):
 		return nil, fmt.Errorf("%w: %s", ErrUnsent, refusal(resp))

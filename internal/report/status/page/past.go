@@ -2,9 +2,13 @@ package page
 
 import (
 	"context"
+	"errors"
+	"net/http"
+	"runtime/debug"
 	"slices"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/lib/bodylimit"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/report/status"
@@ -18,6 +22,9 @@ const (
 	atRest      = 30 * time.Second
 	// journalsTimeout leaves the rest of viewTimeout to the agent.
 	journalsTimeout = 500 * time.Millisecond
+	// memoryPerAnswer is how many times Consul's answer with the journals must fit into Go's memory limit. Merging takes many times
+	// their size, and an agent without memory stalls and loses its addresses. With 30, a job with 250 addresses begins to stall.
+	memoryPerAnswer = 40
 )
 
 // past caches the history, which is read only while somebody looks at the page.
@@ -26,8 +33,9 @@ type past struct {
 	changed, read time.Time // when the keys were new, and when the journals were read
 	journals      []history.Journal
 
-	events []history.Event // the newest first
-	unread string          // why the journals are missing
+	events  []history.Event // the newest first
+	unread  string          // why the journals are missing
+	tooLong bool            // the reason is the memory limit
 }
 
 // update reads the journals if they may have changed. store may be nil.
@@ -40,11 +48,16 @@ func (p *past) update(ctx context.Context, store history.Store, s *status.Snapsh
 	if store != nil && s.Consul.Answers && due {
 		ctx, cancel := context.WithTimeout(ctx, journalsTimeout)
 		defer cancel()
-		journals, err := history.Read(ctx, store, s.Prefix)
-		p.read, p.unread = now, ""
-		if err == nil {
-			p.journals, fresh = journals, true
-		} else if p.journals == nil {
+		limit := debug.SetMemoryLimit(-1) / memoryPerAnswer // a negative argument only reads the limit
+		journals, err := history.Read(context.WithValue(ctx, bodylimit.Key{}, limit), store, s.Prefix)
+		p.read = now
+		switch _, tooLong := errors.AsType[*http.MaxBytesError](err); {
+		case err == nil:
+			p.journals, p.unread, p.tooLong, fresh = journals, "", false, true
+		case tooLong: // the journals of an earlier read would lack all later moves
+			p.journals, p.tooLong, fresh = nil, true, true
+			p.unread = "the history is too long for this agent's memory limit, but consul-vip history lists it"
+		case p.journals == nil && !p.tooLong:
 			p.unread = printable.Error(err)
 		}
 	}

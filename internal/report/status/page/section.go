@@ -30,6 +30,10 @@ type section struct {
 func sectionsOf(v *View, rows []row, now time.Time) []section {
 	l := v.Local
 	events := firstOf(v.Events, shownEvents)
+	drawn := events.Shown
+	if v.TooLong {
+		drawn = nil
+	}
 	transitions := slices.Clone(l.Transitions[max(len(l.Transitions)-shownEvents, 0):])
 	slices.Reverse(transitions)
 	return []section{
@@ -37,7 +41,7 @@ func sectionsOf(v *View, rows []row, now time.Time) []section {
 		{"now", presentOf(l, now)},
 		{"warnings", warningsOf(l)},
 		{"summary", summaryOf(rows, outdated(l))},
-		{"timeline", timelineOf(events.Shown, l.Consul, now)},
+		{"timeline", timelineOf(drawn, l.Consul, now)},
 		{"moves", moves{events, v.Unread}},
 		{"transitions", transitions},
 		{"checks", failingFirst(l.Checks, func(c status.Check) bool { return c.Fit })},
