@@ -191,8 +191,7 @@ func (p *prometheus) dashboard() (queries []string) {
 		}
 	}
 	p.s.Greater(len(queries), 20)
-	chosen := strings.NewReplacer("$cluster", p.cluster, "$vip", p.s.VIP.String(), "$instance", "h1|h2|h3",
-		"$__interval", "1h", "$__rate_interval", "1h")
+	chosen := strings.NewReplacer("$cluster", p.cluster, "$vip", p.s.VIP.String(), "$instance", "h1|h2|h3", "$__rate_interval", "1h")
 	for i := range queries {
 		queries[i] = chosen.Replace(queries[i])
 		p.s.NotContains(queries[i], "$")

@@ -1,12 +1,14 @@
 package status
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -27,4 +29,28 @@ func TestExamples(t *testing.T) {
 			require.Contains(t, exists, name, "%s uses %s", file, name)
 		}
 	}
+}
+
+// A counter's change between the last sample of one window and the first of the next counts in neither, so a move may not
+// show. $__interval is only as long as a panel's step. $__rate_interval is longer by a scrape interval at least.
+func TestTheDashboardsWindowsOverlap(t *testing.T) {
+	text, err := os.ReadFile("../../../examples/grafana.json")
+	require.NoError(t, err)
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			Targets []struct{ Expr string }
+		}
+	}
+	require.NoError(t, json.Unmarshal(text, &dashboard))
+	window, found := regexp.MustCompile(`\[[^]]*\]`), 0
+	for _, panel := range dashboard.Panels {
+		for _, target := range panel.Targets {
+			for _, w := range window.FindAllString(target.Expr, -1) {
+				assert.Equal(t, "[$__rate_interval]", w, "a window of the panel %q", panel.Title)
+				found++
+			}
+		}
+	}
+	require.NotZero(t, found, "windows in the dashboard")
 }
