@@ -76,6 +76,24 @@ func lines(events []Event) (texts []string) {
 	return texts
 }
 
+// With "failover", an owner that is cut off from Consul serves on after its lock has ended, until the next holder tells it to give
+// way. Its entry has Prompt all the same.
+func TestAnOwnerThatOutlastsItsLockIsNotDown(t *testing.T) {
+	for name, tt := range map[string]struct {
+		why   cause.Cause
+		rival string
+	}{
+		"the next holder is known":     {cause.Outage, "h2"},
+		"it has joined since the cut":  {cause.Outage, ""},
+		"the owner's check has failed": {cause.FailedCheck, "h2"},
+	} {
+		departure := gave(15000, "h1", "", tt.why)
+		departure.Rival = tt.rival
+		events := Merge(journalsOf(departure, got(15060, "h1", "h2", cause.DeadProcess).free(15060)), nil)
+		assert.Equal(t, []string{fmt.Sprintf("15060 [10.0.0.1] h1>h2 %s (told) ", tt.why)}, lines(events), name)
+	}
+}
+
 func TestMerge(t *testing.T) {
 	away := func(node string, from, until int, atStart bool) entry {
 		return entry{Kind: outage, From: node, Time: at(from), Until: at(until), AtStart: atStart}

@@ -80,6 +80,7 @@ func (o *ownership) leftForAnotherProgram(acquired time.Time) []Event {
 func join(departure, acquisition *entry, e Event) []Event {
 	switch {
 	case e.Down != nil || !departure.Prompt:
+	case departure.Rival != "" || departure.Cause == cause.Outage: // the owner may have served long after its lock had ended
 	case acquisition.From == "" && departure.Cause.Planned(): // the record is gone, so another program may have had the lock
 	case departure.From == acquisition.To: // the only case in which both times are of one clock
 		e.Down = milliseconds(acquisition.Time.Sub(departure.Time))
