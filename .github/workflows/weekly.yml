@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
-      image: golang:1.26-bookworm
+      image: golang:bookworm # the newest Go, where ci.yml has that of go.mod
       # The tests make network namespaces and control groups.
       options: --privileged --cgroupns=host --volume=/sys/fs/cgroup:/sys/fs/cgroup
     steps:
@@ -43,3 +43,6 @@ jobs:
           generate-run-shell: false
           post-cleanup: none
       - run: make ${{ matrix.make }}
+      # If the overlay does not fit a new Go, make only warns, and a seed does not repeat.
+      - if: matrix.name == 'fresh seed'
+        run: grep -q runtime/replay.go bin/replay/overlay.json
