@@ -23,6 +23,7 @@ const (
 	DeadHost    Cause = "dead-host"
 	LostLink    Cause = "lost-link"
 	FailedCheck Cause = "failed-check"
+	Warning     Cause = "warning"
 	ServiceLeft Cause = "service-left"
 	Conflict    Cause = "conflict"
 	RemovedLock Cause = "removed-lock"
