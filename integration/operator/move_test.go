@@ -75,7 +75,7 @@ func addNeighbour(s *scene.Scene) netip.Addr {
 	return other
 }
 
-// TestMove moves one of two addresses by command. Nothing exits, and the other
+// TestMove pins one of two addresses by command. Nothing exits, and the other
 // address stays where it is.
 func TestMove(t *testing.T) {
 	scene.InFamilies(t, func(_ *testing.T, s *scene.Scene, _ scene.Family) { moves(s) })
@@ -89,9 +89,9 @@ func moves(s *scene.Scene) {
 	h1, h2, h3 := procs[0].Host, procs[1].Host, procs[2].Host
 
 	uncommon := strings.ToUpper(s.VIP.StringExpanded()) // all output has the canonical form
-	out := s.CLI.Succeed(h3, "move", uncommon, "-to="+h2.Name)
+	out := s.CLI.Succeed(h3, "move", uncommon, "-pin", "-to="+h2.Name)
 	unpin := fmt.Sprintf("`consul-vip unpin -prefix=%s %s`", s.Name, s.VIP)
-	s.Regexp(fmt.Sprintf(`^%s: %s -> %s in %s, pinned there until %s\nFailover is off: if %[3]s stops or fails, .*-pin=false.*\n$`,
+	s.Regexp(fmt.Sprintf(`^%s: %s -> %s in %s, pinned there until %s\nFailover is off: if %[3]s stops or fails, the address stays down.\n$`,
 		s.VIP, h1.Name, h2.Name, took, unpin), out)
 	s.Await(s.OwnedBy(h2))
 	s.Equal(h2.Name, s.Store.Pin())
@@ -121,7 +121,7 @@ func TestMoveRefused(t *testing.T) {
 		s.Empty(s.Store.Pin(), "nothing is written")
 	}
 	s.Equal(index, s.Store.Index(s.VIP))
-	out := s.CLI.Succeed(h1, "move", vip, "-to="+h1.Name)
+	out := s.CLI.Succeed(h1, "move", vip, "-pin", "-to="+h1.Name)
 	s.Regexp("^"+vip+": "+h1.Name+" holds it, pinned there until `", out)
 	s.Equal(h1.Name, s.Store.Pin())
 }
@@ -132,7 +132,7 @@ func TestMoveWithoutTarget(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	h1 := s.StartAll(scene.Config{})[0].Host
-	out := s.CLI.Succeed(h1, "move", s.VIP.String())
+	out := s.CLI.Succeed(h1, "move", "-pin", s.VIP.String())
 	next := s.TakenOver(h1)
 	s.Contains(out, fmt.Sprintf("%s: %s -> %s", s.VIP, h1.Name, next.Name))
 	s.Equal(next.Name, s.Store.Pin())
@@ -153,7 +153,7 @@ func TestMoveTimesOut(t *testing.T) {
 	procs := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Consul: `  check_ttl = "0s"`})
 	h1, h2 := procs[0].Host, procs[1].Host
 	s.Faults.Freeze(procs[0])
-	r := s.CLI.Fail(h2, "move", s.VIP.String(), "-to="+h2.Name, "-timeout=1s")
+	r := s.CLI.Fail(h2, "move", s.VIP.String(), "-pin", "-to="+h2.Name, "-timeout=1s")
 	s.Signal(procs[0], syscall.SIGCONT)
 	s.Empty(r.Stdout)
 	s.Contains(r.Stderr, h1.Name+" holds it (pinned to "+h2.Name+")")

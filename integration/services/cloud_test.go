@@ -148,7 +148,6 @@ func TestCloudAddress(t *testing.T) {
 			}))
 			s.Await(scene.Logs(p2, "a hook has run", 1))
 			s.Await(c.attachedTo(h2))
-			s.CLI.Succeed(h1, "unpin", s.VIP.String())
 
 			// The loss of the lock detaches the address before the process ends.
 			s.Stop(p1)

@@ -101,7 +101,6 @@ func TestHooks(t *testing.T) {
 			s.Await(first.wrote("fit", "acquired", "pre_release", "released"))
 			s.Await(second.wrote("fit", "acquired h1"))
 			s.Traffic.NoLongGap()
-			s.CLI.Succeed(h1, "unpin", s.VIP.String())
 
 			// The service of the owner dies.
 			s.NoError(os.Remove(filepath.Join(filepath.Dir(second.file), "fit")))

@@ -72,7 +72,7 @@ func TestContestedMoved(t *testing.T) {
 	s.Holds(contestedBy(s, s.Observer))
 	leaves()
 	began := time.Now()
-	s.CLI.Succeed(procs[2].Host, "move", s.VIP.String(), "-to="+procs[2].Host.Name)
+	s.CLI.Succeed(procs[2].Host, "move", s.VIP.String(), "-pin", "-to="+procs[2].Host.Name)
 	s.Await(s.OwnedBy(procs[2].Host))
 	t.Logf("served %v after the command began", time.Since(began))
 	s.Running(procs...)

@@ -21,7 +21,6 @@ func TestIPv6Only(t *testing.T) {
 	h1, h2 := procs[0].Host, procs[1].Host
 	s.CLI.Succeed(procs[2].Host, "move", s.VIP.String(), "-to="+h2.Name)
 	s.Await(s.OwnedBy(h2))
-	s.CLI.Succeed(h1, "unpin", s.VIP.String())
 	s.NoError(procs[1].Kill())
 	next := s.TakenOver(h2)
 	s.Await(scene.Tells(s.InstanceOn(next), "station", "answer")) // it has proved that the other one let go

@@ -1,0 +1,32 @@
+package drift
+
+import (
+	"net/netip"
+	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// MayPreempt reports whether a member has preempt for an address, or has too many exceptions to tell.
+func MayPreempt(keys *leasestate.State, node, vip string) bool {
+	d := leasestate.Described[peer.Description](keys, node)
+	key, block := "preempt", vip
+	if addr, err := netip.ParseAddr(vip); err == nil && keys.Service(vip) != "" {
+		for _, p := range d.Pools.Defined {
+			if p.Contains(addr) {
+				key, block = poolScope+"preempt", p.Name
+			}
+		}
+	}
+	return mayBeTrue(d.Settings[key], block)
+}
+
+// mayBeTrue reads the value of one block from the [summary] of a key that is true or false.
+func mayBeTrue(summary, block string) bool {
+	usual, others, _ := strings.Cut(summary, exceptions)
+	if strings.Contains(others+",", " for "+block+",") {
+		return usual == "false"
+	}
+	return usual == "true" || len(others) > maxValue // clip may have cut the block off
+}
