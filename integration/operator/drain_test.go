@@ -1,11 +1,11 @@
 package operator
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/consul/api"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -138,29 +138,52 @@ func TestDrainBeforehand(t *testing.T) {
 	s := scene.New(t)
 	p := s.StartOn(scene.Config{}, s.Servers[0])[0]
 	ownership := s.Ownership(p)
-	out := s.CLI.Succeed(p.Host, "drain", "-node=h9")
+	out := s.CLI.Succeed(p.Host, "drain", "-node=h9", "-force")
 	s.Contains(out, "There is no member h9 now; there are: "+p.Host.Name)
 	s.NotNil(s.Store.Get(scene.DrainKey("h9")))
 	ownership.Unbroken()
 }
 
-// TestDrainOfAnUnknownNode has drain refuse what would let a script reboot the owner.
+// TestDrainOfAnUnknownNode has drain refuse what would let a script reboot the owner. The token has the shipped policy for
+// operators, which hides all nodes of the catalog.
 func TestDrainOfAnUnknownNode(t *testing.T) {
 	t.Parallel()
-	s := scene.NewIn(t, scene.OwnLab(t, lab.ClusterConfig{Settings: func(*lab.Host) string { return `client_addr = "0.0.0.0"` }}))
-	h1, h2 := s.Servers[0], s.Servers[1]
-	s.StartOn(scene.Config{}, h1)
+	s := scene.NewAccess(t, scene.OwnLab(t, lab.ClusterConfig{
+		Token: scene.ManagementToken, Settings: func(*lab.Host) string { return `client_addr = "0.0.0.0"` },
+	}))
+	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
+	management := "CONSUL_HTTP_TOKEN=" + scene.ManagementToken
+	s.StartFrom(h1, s.Configure(h1, s.HCL(scene.Config{})), management)
 	s.Await(s.Store.MemberOn(h1))
+	named := s.StartFrom(h3, s.Configure(h3, "node_name = \"web\"\n"+s.HCL(scene.Config{})), management)
+	s.Await(scene.Expect("web to be a member", func() error {
+		if pair, err := s.Store.Read(".members/web"); pair == nil {
+			return cmp.Or(err, errors.New("it has no key"))
+		}
+		return nil
+	}))
+	_, operator := s.Grant(scene.Example(t, "status-policy.hcl") + `
+key_prefix "consul-vip/.drain/" { policy = "write" }
+agent_prefix "" { policy = "read" }`)
+	token := "-token=" + operator.SecretID
+
 	remote := fmt.Sprintf("-http-addr=%s:%d", h2.Addr, lab.ConsulPort)
-	for _, mistake := range []string{remote, "-node=f7476465", "-node=f7476465-4d6e-c0de-26d0-e383c49be941"} {
-		s.Contains(s.CLI.Fail(h1, "drain", mistake).Stderr, "one of the members: h1.")
-		s.CLI.Succeed(h1, "drain", "-force", mistake)
+	for _, mistake := range []string{"-node=h11", "-node=H1", "-node=h1,h2", "-node=h3", "-node=f7476465", "-node=" + h1.Addr.String(), remote} {
+		for _, command := range []string{"drain", "undrain"} {
+			s.Contains(s.CLI.Fail(h1, command, token, mistake).Stderr, "unknown node", "%s %s", command, mistake)
+		}
+		s.CLI.Succeed(h1, "drain", token, "-force", mistake)
+		s.CLI.Succeed(h1, "undrain", token, mistake)
 	}
-	s.CLI.Succeed(h2, "drain")
-	s.CLI.Succeed(h1, "drain", remote, "-node=h9")
-	s.Retry("registering a node", func() error {
-		_, err := s.ConsulServer.API.Catalog().Register(&api.CatalogRegistration{Node: "cafe0001", Address: h2.Addr.String()}, nil)
-		return err
-	})
-	s.CLI.Succeed(h1, "drain", "-node=cafe0001")
+	s.Holds(s.OwnedBy(h1))
+
+	// No agent runs on h2, so only the catalog knows it.
+	for _, command := range []string{"undrain", "drain", "undrain"} {
+		s.CLI.Succeed(h1, command, token, "-node=h2")
+	}
+	s.CLI.Succeed(h2, "drain", token)
+
+	s.Stop(named)
+	s.Contains(s.CLI.Fail(h3, "drain", token, "-node=web").Stderr, "-force")
+	s.CLI.Succeed(h3, "drain", token, "-node=web", "-force")
 }

@@ -10,64 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// The fake Consul has no route for writes, so a command that tries one names its 404.
-func TestDrainRefusesALookalike(t *testing.T) {
-	s := serveKV(t,
-		pair{"web/.members/h3", []byte(`{"node":"h3"}`), "s3"},
-		pair{"web/.members/lb2.ams.example.com", []byte(`{"node":"lb2.ams.example.com"}`), "s4"},
-		pair{"web/.members/10.0.0.5", []byte(`{"node":"10.0.0.5"}`), "s5"},
-		pair{"web/.members/h6", []byte(`{"node":"h6"}`), ""},
-	)
-	const writes = "404"
-	for args, says := range map[string]string{
-		"-node=H3":                  "no member H3; did you mean h3?",
-		"-node=h3.example.com":      "did you mean h3?",
-		"-node=h3.example.com.":     "did you mean h3?",
-		"-node=H3 -json":            "did you mean h3?",
-		"-node=lb2":                 "did you mean lb2.ams.example.com?",
-		"-node=lb2.fra.example.com": "did you mean lb2.ams.example.com?",
-		"-node=H3 -force":           writes,
-		"-node=f7476465":            "one of the members: 10.0.0.5, h3, lb2.ams.example.com.",
-		"-node=f7476465 -force":     writes,
-		"-node=f7476465-4d6e-c0de-26d0-e383c49be941": "Nomad's ID",
-		"-node=h3":              writes,
-		"-node=h4":              writes,
-		"-node=H6":              writes,
-		"-node=10.0.0.5":        writes,
-		"-node=10.0.0.6":        "10.0.0.6 looks like an IP address",
-		"-node=fd77::6":         "nothing is drained",
-		"-node=10.0.0.6 -force": writes,
-	} {
-		var stdout, stderr bytes.Buffer
-		code := run(append([]string{"drain", "-prefix=web", "-http-addr=" + s.URL}, strings.Fields(args)...), &stdout, &stderr)
-		assert.Equal(t, exitFailure, code, args)
-		assert.Contains(t, stderr.String(), says, args)
-		assert.Empty(t, stdout.String(), args)
-	}
-}
-
-func TestAListOfNodesIsNoSuccess(t *testing.T) {
-	s := serveKV(t,
-		pair{"web/.members/h1", []byte(`{"node":"h1"}`), "s1"},
-		pair{"web/.members/rack 2", []byte(`{"node":"rack 2"}`), "s2"},
-		pair{"web/.drain/h8,h9", nil, ""},
-	)
-	fails := func(says string, args ...string) {
-		var stdout, stderr bytes.Buffer
-		assert.Equal(t, exitFailure, run(append(args, "-prefix=web", "-http-addr="+s.URL), &stdout, &stderr), args)
-		assert.Contains(t, stderr.String(), says, args)
-		assert.Empty(t, stdout.String(), args)
-	}
-	for _, nodes := range []string{"h1,h2", "h1 h2", "h1\nh2", "h1;h2", "h*", "h[1-2]", "h1.example.com,h2.example.com", "$NODE", "h1\r"} {
-		fails("is not the name of one node", "drain", "-node="+nodes)
-		fails("is not the name of one node", "undrain", "-node="+nodes)
-	}
-	const writes = "404"
-	fails(writes, "drain", "-node=rack 2") // Consul allows such a name
-	fails(writes, "drain", "-node=rack 3", "-force")
-	fails(writes, "undrain", "-node=h8,h9")
-}
-
 func TestCommandsInAnOutage(t *testing.T) {
 	serve := func(h http.HandlerFunc) string {
 		s := httptest.NewServer(h)
