@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -43,13 +44,10 @@ func TestQuickStart(t *testing.T) {
 	r.shows(r.page.transcript("consul-vip status"), first)
 
 	owner, began := r.TakenOver(victim), time.Now()
-	back := r.follows("guides/operating.md#Reboot a host")
-	r.page.blocks = r.page.blocks[1:2] // TestRecipeHAProxy runs the others
 	r.tasks().handsOver(owner, "stopped by signal", func() {
-		r.runs("nomad node drain", r.systemOf(owner))
+		r.does(r.systemOf(owner), "nomad node drain -self -enable -yes")
 		r.Holds(r.tasks().logs(owner, began, "lock transferred", "stopped by signal")) // the host may go down now
 	})
-	back()
 	r.Await(r.prints(first, "consul-vip history", `stopped by signal: interrupt, from Nomad: .*node drain`))
 
 	r.does(first, "nomad job stop -detach consul-vip")
@@ -81,6 +79,27 @@ func (r *recipe) usesTheLock(b *scene.System) {
 	r.Await(r.prints(b, read[0].command, `"node":"`+r.Owner().Name+`"`))
 
 	r.borrows(b, r.page.next("consul-vip release -hold"))
+	r.page.next("pkill") // TestFailedLockBringsTheAddressBack runs it
+}
+
+// closesTheTerminal serves the address with the README's commands in a terminal, and closes that. The host goes on serving
+// until the command end.
+func (r *recipe) closesTheTerminal(b *scene.System, commands, end string) {
+	r.T.Helper()
+	write(b, "/root/typed", commands)
+	// script is the terminal of an interactive shell. Its end must end no other process, except by the hangup.
+	b.Does(slices.Concat([]string{"systemd-run", "--unit=window", "--collect", "--property=KillMode=process", "--property=KillSignal=SIGKILL", "env"},
+		r.env, []string{"script", "--quiet", "--command=exec bash --rcfile /root/typed", "/dev/null"})...)
+	foreign := r.prints(b, "consul-vip status || true", `10.77.0.100 +foreign`)
+	r.Await(foreign)
+	r.Await(r.ServesAll(b.Host))
+	b.Does("systemctl", "stop", "window")
+	r.Pass(2 * scene.Calm)
+	r.Holds(foreign)
+	r.Holds(r.prints(b, "pgrep -f '^consul-vip announce'", ""))
+	r.Holds(r.ServesAll(b.Host))
+	r.does(b, end)
+	r.Owner()
 }
 
 // borrows serves the address with the README's commands, and gives it back as by Ctrl-C.
@@ -94,11 +113,12 @@ func (r *recipe) borrows(b *scene.System, commands string) {
 }
 
 // TestFailedLockBringsTheAddressBack runs the README's consul lock with a token that may move addresses, but may not create a session.
+// Then it runs the same with a token that may.
 func TestFailedLockBringsTheAddressBack(t *testing.T) {
 	t.Parallel()
 	r := bootRecipe(t, openPage(t, readme+"#An ordinary Consul lock"), lab.ClusterConfig{Token: scene.ManagementToken})
 	r.page.next("$ consul kv get") // TestQuickStart runs it
-	commands := r.page.next("consul-vip release -hold")
+	commands, end := r.page.next("consul-vip release -hold"), r.page.next("pkill")
 	r.startsAgentsWithTokens(`vip "10.77.0.100" {}`)
 	b := r.standbyOf(r.allContend())
 
@@ -111,4 +131,5 @@ agent_prefix "" { policy = "read" }`)
 
 	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + tokenFile}
 	r.borrows(b, commands)
+	r.closesTheTerminal(b, commands, end)
 }
