@@ -11,15 +11,14 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// bootWithUnit boots a host that has the shipped unit, enabled as by the package. It has no configuration, and has not
-// started the unit.
+// bootWithUnit boots a host that has the shipped unit. It has no configuration, and has not started the unit.
 func bootWithUnit(s *scene.Scene, h *lab.Host) *scene.System {
 	s.T.Helper()
 	b := &scene.System{Scene: s, Host: h, Dir: filepath.Join(h.Dir, s.Name+"-etc")}
 	s.NoError(os.MkdirAll(b.Dir, 0o755))
 	b.Boot(map[string]string{"/usr/local/bin/consul-vip": s.ConsulVIP, "/etc/consul-vip": b.Dir})
 	write(b, "/etc/systemd/system/"+scene.Unit, scene.Example(s.T.T, scene.Unit))
-	b.Does("systemctl", "enable", scene.Unit)
+	b.Does("systemctl", "daemon-reload")
 	return b
 }
 
@@ -66,70 +65,29 @@ func runsWithAFullDisk(t *testing.T) {
 	stays("systemctl restart consul-vip")
 }
 
-// skipUnit starts the unit with settings that systemd cannot apply. The start succeeds, but no agent runs.
-func skipUnit(b *scene.System, settings string) {
-	b.Scene.T.Helper()
-	dropIn(b, settings)
-	b.Does("systemctl", "start", scene.Unit)
-	b.Scene.Holds(shows(b, "Result", "exec-condition"))
-}
-
-const missingGroup = "SupplementaryGroups=no-such-group"
-
-// TestDoctorFindsASkippedUnit has systemd fail at several steps of setting up the unit's process.
-func TestDoctorFindsASkippedUnit(t *testing.T) {
+// TestUnitStartsAfterARepair has systemd fail at several steps of setting up the unit's process. The start fails, doctor names
+// the step, and the repair alone brings the agent up.
+func TestUnitStartsAfterARepair(t *testing.T) {
 	t.Parallel()
 	scene.NeedsSystemd(t)
 	s := scene.New(t)
 	b := bootWithUnit(s, s.Servers[0])
+	r := &recipe{Scene: s}
 	examine := func() []scene.Finding { return doctor(b) }
 	b.Configure(s.HCL(scene.Config{}))
-	for _, fault := range []struct{ step, settings string }{
-		{"NAMESPACE", "BindPaths=/no/directory"},
-		{"CHDIR", "WorkingDirectory=/no/directory"},
-		{"GROUP", missingGroup},
+	for _, fault := range []struct{ step, settings, repair string }{
+		{"NAMESPACE", "BindPaths=/opt/bound", "mkdir /opt/bound"},
+		{"CHDIR", "WorkingDirectory=/opt/work", "mkdir -m 755 /opt/work"},
+		{"GROUP", "SupplementaryGroups=latecomers", "groupadd latecomers"},
 	} {
-		skipUnit(b, fault.settings)
+		dropIn(b, fault.settings)
+		fails(b, "systemctl", "start", scene.Unit)
 		s.Await(finds("agent problem .* at step "+fault.step, examine)) // the journal may lag
+		r.does(b, fault.repair)
+		s.Await(s.OwnedBy(b.Host))
+		s.Await(shows(b, "ActiveState", "active"))
+		b.Does("systemctl", "stop", scene.Unit)
 	}
-	dropIn(b, "") // its daemon-reload erases the exit code, and does not start the unit
-	problem := s.CLI.Found(examine(), "agent", "problem")
-	s.Contains(problem.Found, "at step GROUP")
-	s.Contains(problem.Fix, "journalctl -u consul-vip")
-
-	b.Does("systemctl", "start", scene.Unit)
-	s.Await(finds("agent ok .* member", examine))
-	b.Does("systemctl", "stop", scene.Unit)
-	s.Holds(finds("agent ok no agent", examine))
-
-	// The journal still has the failures, but they are not why systemd skips the unit now.
-	s.NoError(os.Remove(filepath.Join(b.Dir, "vip.hcl")))
-	skipUnit(b, "")
-	s.Holds(finds("agent ok no agent", examine))
-
-	skipUnit(b, "LogLevelMax=crit\n"+missingGroup) // the journal gets no error
-	s.Holds(finds("agent problem .*status=216", examine))
-	b.Does("systemctl", "disable", scene.Unit)
-	s.Holds(finds("agent ok no agent", examine))
-}
-
-// TestSkippedUnitBesideTheJob has a host whose unit does not matter for as long as Nomad runs the agent.
-func TestSkippedUnitBesideTheJob(t *testing.T) {
-	t.Parallel()
-	scene.NeedsSystemd(t)
-	s := ownJob(t, lab.ClusterConfig{})
-	b := bootWithUnit(s.Scene, s.Servers[1])
-	examine := func() []scene.Finding { return doctor(b) }
-	b.Configure(s.HCL(scene.Config{}))
-	skipUnit(b, missingGroup)
-	s.Await(finds("agent problem .* at step GROUP", examine))
-
-	printed := s.printJob(s.ConsulVIP, "-binary="+s.ConsulVIP, "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name,
-		"-constraint=node.unique.name="+b.Host.Name, "-vip="+s.VIP.String())
-	s.operate("job", "run", "-detach", s.written("printed.nomad.hcl", printed))
-	s.AwaitWithin(2*scene.Soon, s.OwnedBy(b.Host))
-	s.Await(s.Store.MemberOn(b.Host))
-	s.Holds(finds("agent ok .* member", examine))
 }
 
 // TestHookWritesStateWithoutSandbox has without-sandbox.conf from the first start, so systemd never makes the state directory.
