@@ -75,7 +75,7 @@ func TestPackageOverAReleaseWithDropIns(t *testing.T) {
 		format  packageFormat
 		dropIns map[string]string
 	}{
-		"see-processes.conf":             {deb, map[string]string{"see-processes.conf": scene.Example(t, "see-processes.conf")}},
+		"see-processes.conf":             {deb, map[string]string{"see-processes.conf": releasedSeeProcesses(t)}},
 		withoutSandbox:                   {deb, map[string]string{withoutSandbox: scene.Example(t, withoutSandbox)}},
 		"the rpm":                        {rpm, nil},
 		"the rpm and the copy of 0.12.0": {rpm, map[string]string{withoutSandbox: releasedWithoutSandbox(t)}},

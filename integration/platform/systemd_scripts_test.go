@@ -49,7 +49,7 @@ func runsScripts(t *testing.T) {
 	s := scene.New(t)
 	r := &recipe{Scene: s, page: openPage(t, "guides/systemd.md#Checks and hooks")}
 	// Whether D-Bus answers the unit's user depends on the machine's modules for user names, so is-active is not listed.
-	confined := map[string]bool{"pidof": false, "mode-744": false, "flag": true}
+	confined := map[string]bool{"pidof": true, "mode-744": false, "flag": true}
 	free := map[string]bool{"is-active": true, "pidof": true, "mode-744": true, "flag": true}
 
 	owner := r.bootWithScripts(s.Servers[0])
@@ -85,8 +85,9 @@ func runsScripts(t *testing.T) {
 	s.Await(checksAre(owner, confined))
 	s.CLI.Found(doctor(owner), "sandbox", "skipped")
 
-	write(owner, dropIns+"see-processes.conf", scene.Example(t, "see-processes.conf"))
-	stays(r.page.next("install"))
+	install = r.page.next("install")
+	writeDropIns(owner, map[string]string{"override.conf": r.page.next("[Service]"), "see-processes.conf": releasedSeeProcesses(t)})
+	stays(install)
 	s.Await(checksAre(owner, free))
 	s.Traffic.Seen(owner.Host)
 	s.Traffic.NoLongGap()

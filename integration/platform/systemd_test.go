@@ -153,7 +153,7 @@ func getsNewToken(s *scene.Access, b *scene.System, file string) {
 }
 
 // after239 finds the settings of the unit that came after systemd 239, which ignores them.
-var after239 = regexp.MustCompile(`(?m)^(ProtectClock|ProtectHostname|ProtectKernelLogs|ProtectProc|RestartKillSignal|RestrictSUIDSGID)=.*\n`)
+var after239 = regexp.MustCompile(`(?m)^(ProtectClock|ProtectHostname|ProtectKernelLogs|RestartKillSignal|RestrictSUIDSGID)=.*\n`)
 
 // bootWithoutCredentials boots a host with the unit as RHEL 8 reads it, and passes the secrets as the manual says for that.
 func bootWithoutCredentials(s *scene.Scene, h *lab.Host, secrets string) *scene.System {

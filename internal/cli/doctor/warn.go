@@ -13,7 +13,7 @@ import (
 // Warn logs what the checks find wrong at an agent's start: about the host at once, and about Consul as soon as
 // known returns its settings, unless ctx ends first. It sends no request and no frame. files are the paths of cfg.
 func Warn(ctx context.Context, cfg *config.Config, files []string, known func() (*consul.Agent, <-chan struct{}), log hclog.Logger) {
-	f := &Facts{Config: cfg, Sandbox: ownSandbox()}
+	f := &Facts{Config: cfg}
 	if os.Getenv("NOMAD_TASK_DIR") != "/local" { // a container does not see the directories that protect its own
 		f.Exposed = readExposed(files)
 	}
