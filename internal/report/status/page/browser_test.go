@@ -8,6 +8,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/testkit/browser"
 )
 
@@ -78,7 +79,7 @@ func TestTooManyPages(t *testing.T) {
 	source := newFakeSource(healthy(10))
 	mux := http.NewServeMux()
 	mux.Handle("/", newMux(source))
-	mux.HandleFunc("/events", func(w http.ResponseWriter, _ *http.Request) { unavailable(w, "too many") })
+	mux.HandleFunc("/events", func(w http.ResponseWriter, _ *http.Request) { status.Unavailable(w, "too many") })
 	tab.Do(chromedp.Navigate("http://" + serve(t, mux, "127.0.0.1:0").Addr))
 	tab.WaitFor(`document.getElementById("link").textContent.startsWith("loaded every 5 s")`)
 	source.move(3, "h9")

@@ -158,8 +158,9 @@ func TestNothingIsDoneWhileNobodyWatches(t *testing.T) {
 		var all []*stream
 		for range 5 {
 			all = append(all, s.open(""))
+			all[len(all)-1].next()
 		}
-		for range 4 {
+		for range 3 {
 			for _, events := range all {
 				events.next()
 			}
@@ -180,6 +181,7 @@ func TestLimitOfStreams(t *testing.T) {
 		var all []*stream
 		for range maxStreams {
 			all = append(all, s.open(""))
+			all[len(all)-1].next()
 		}
 		answer, err := s.client.Get("http://agent/events")
 		require.NoError(t, err)
@@ -265,4 +267,22 @@ func TestHeadOfEvents(t *testing.T) {
 			require.NoError(t, answer.Body.Close())
 		}
 	})
+}
+
+// Only the first event of a stream takes a turn, so that more than two pages can follow an agent.
+func TestTwoWholePagesAtATime(t *testing.T) {
+	for path, other := range map[string]string{"/": "/events", "/events": "/"} {
+		inSite(t, healthy(500), func(s *site) {
+			ask := func(path string) int { // and read nothing
+				answer, err := s.client.Get("http://agent" + path)
+				require.NoError(t, err)
+				s.t.Cleanup(func() { _ = answer.Body.Close() })
+				return answer.StatusCode
+			}
+			began := time.Now()
+			codes := []int{ask(path), ask(path), ask(other), ask(path)}
+			require.Equal(t, []int{http.StatusOK, http.StatusOK, http.StatusOK, http.StatusServiceUnavailable}, codes, path)
+			require.Equal(t, time.Second, time.Since(began), path)
+		})
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/report/status"
 )
 
 // Visible bytes of a text. A page of a thousand addresses must stay small, whatever Consul contains.
@@ -25,6 +26,7 @@ func textOf(s string) text { return clip(s, longestText) }
 
 // clip cuts a text and makes it one printable line: a line break would end an event.
 func clip(s string, longest int) text {
+	s = status.ShortSessions(s)
 	if len(s) <= longest {
 		return text{Short: printable.Line(s)}
 	}
