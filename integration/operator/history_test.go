@@ -37,7 +37,7 @@ type mishap struct {
 
 var mishaps = []mishap{
 	{"requested", "move requested, by ", func(s *historyScene, _, other *lab.Host) {
-		s.Contains(s.CLI.Succeed(other, "move", s.VIP.String(), "-pin=false", "-json"), `"to": "`+other.Name+`"`)
+		s.Contains(s.CLI.Succeed(other, "move", s.VIP.String(), "-json"), `"to": "`+other.Name+`"`)
 	}},
 	{"drain", "drained, by ", func(s *historyScene, owner, _ *lab.Host) {
 		s.CLI.Succeed(owner, "drain")

@@ -2,14 +2,18 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"net"
 	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/hashicorp/consul/api"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -57,10 +61,44 @@ func TestStatusPage(t *testing.T) {
 	moved := time.Now()
 	tab.WaitFor(shows(to))
 	t.Logf("the page shows the move %v after the command", time.Since(moved).Round(time.Millisecond))
-	tab.WaitFor(`document.getElementById("moves").textContent.includes("moved with a pin, by ")`)
+	tab.WaitFor(`document.getElementById("moves").textContent.includes("move requested, by ")`)
 	tab.WaitFor(fmt.Sprintf(`[...document.querySelectorAll("#timeline title")].some(t => t.textContent.includes("%s → %s, requested"))`, owner.Name, to.Name))
 	s.Empty(tab.Errors())
 	takeScreenshot(s, tab)
+}
+
+// pageHas is met when the page of a host has all of some pieces of HTML.
+func pageHas(s *scene.Scene, h *lab.Host, pieces ...string) scene.Condition {
+	return scene.Expect(fmt.Sprintf("the page of %s to have %q", h.Name, pieces), func() error {
+		_, page, err := s.HTTP.Try(h, "/")
+		if err == nil && slices.ContainsFunc(pieces, func(piece string) bool { return !strings.Contains(page, piece) }) {
+			err = errors.New(page)
+		}
+		return err
+	})
+}
+
+// TestListenerShowsNoWholeSession also takes the lock away with a session of its own, which the owner's reason names.
+func TestListenerShowsNoWholeSession(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	h := s.Servers[0]
+	s.StartFrom(h, s.Configure(h, s.HTTP.Listening()+s.HCL(scene.Config{VIP: `on_loss = "contend"`})))
+	s.Await(s.OwnedBy(h))
+	own, consul, key := s.Store.Session(), s.Cluster.Of(h).API, s.Name+"/"+scene.LockKey(s.VIP)
+	other, _, err := consul.Session().Create(&api.SessionEntry{TTL: "10m"}, nil)
+	s.NoError(err)
+	taken, _, _, err := consul.KV().Txn(api.KVTxnOps{{Verb: api.KVDelete, Key: key}, {Verb: api.KVLock, Key: key, Session: other}}, nil)
+	s.NoError(err)
+	s.True(taken)
+	s.Await(pageHas(s, h, "session "+other[:8], "then consul lock or another program got the lock"))
+	for _, path := range []string{"/", "/v1/status", "/metrics", "/healthz", "/readyz"} {
+		_, body := s.HTTP.Ask(h, path)
+		s.NotContains(body, own, path)
+		s.NotContains(body, other, path)
+	}
+	_, body := s.HTTP.Ask(h, "/v1/status")
+	s.Contains(body, `"session": "`+other[:8]+`"`)
 }
 
 // takeScreenshot writes a picture of the page, if somebody wants it.
@@ -69,7 +107,6 @@ func takeScreenshot(s *scene.Scene, tab *browser.Tab) {
 	if *screenshot == "" {
 		return
 	}
-	s.CLI.Succeed(s.Servers[0], "unpin", s.VIP.String()) // some more history
 	s.Pass(scene.Calm)
 	s.NoError(s.InstanceOn(s.Servers[0]).Kill())
 	s.Await(s.Addresses.AllOnOthers(s.Servers[0]))

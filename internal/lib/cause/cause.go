@@ -35,9 +35,9 @@ const (
 	Unknown     Cause = "unknown"
 )
 
-// Planned reports whether an operator or the configuration has wanted the move.
+// Planned reports whether an operator, a deployment or the configuration has wanted the move.
 func (c Cause) Planned() bool {
-	return c == Requested || c == Drain || c == Stop || c == Restart || c == Ranking || c == Reload || c == Vacant
+	return c == Requested || c == Drain || c == Stop || c == Restart || c == ServiceLeft || c == Ranking || c == Reload || c == Vacant
 }
 
 // Errorf is [fmt.Errorf] for an error with the cause c, which hides the causes of the errors that it wraps.

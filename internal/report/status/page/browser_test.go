@@ -1,13 +1,17 @@
 package page
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/testkit/browser"
 )
@@ -55,6 +59,29 @@ func TestOpenPage(t *testing.T) {
 	tab.WaitFor(shown + `.startsWith("10.77.0.28 10.77.0.2 ")`) // a problem has come first
 	tab.WaitFor(`document.querySelectorAll("#rows tr").length === 29`)
 	require.Empty(t, tab.Errors())
+}
+
+// TestTimelineOnAPhone has names that fit their bars only on a wide screen.
+func TestTimelineOnAPhone(t *testing.T) {
+	v := healthy(1)
+	for i := range 6 {
+		v.Events = append(v.Events, history.Event{
+			Time: time.Now().Add(-time.Duration(i+1) * time.Hour), Addresses: []string{"10.77.0.1"}, Cause: cause.Drain,
+			From: fmt.Sprint("frontend-0", i+1), To: fmt.Sprint("frontend-0", i),
+		})
+	}
+	tab := browser.Open(t)
+	tab.Do(chromedp.EmulateViewport(360, 740), chromedp.Navigate("http://"+serve(t, newMux(newFakeSource(v)), "127.0.0.1:0").Addr))
+	tab.WaitFor(live)
+	// Only a name that takes the pointer can be found by its position.
+	require.Equal(t, "1", tab.Text(`{
+		const names = [...document.querySelectorAll("#timeline text")]
+		names.forEach(n => n.style.pointerEvents = "all")
+		names[0].scrollIntoView({block: "center"})
+		const y = names[0].getBoundingClientRect().y + 5
+		String(Math.max(...Array.from({length: innerWidth}, (_, x) => document.elementsFromPoint(x, y).filter(e => names.includes(e)).length)))
+	}`), "the most names at one point")
+	require.Equal(t, "0", tab.Text(`String(document.documentElement.scrollWidth - document.documentElement.clientWidth)`), "pixels beyond the screen")
 }
 
 // TestLostConnection restarts the agent of an open page.

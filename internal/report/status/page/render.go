@@ -18,7 +18,7 @@ var files embed.FS
 
 var templates = template.Must(template.New("").Funcs(template.FuncMap{
 	"text": textOf, "name": nameOf, "stamp": stamp, "iso": iso, "seconds": seconds, "count": count, "join": strings.Join,
-	"orNobody": orNobody, "down": history.DownText,
+	"orNobody": orNobody, "down": history.DownText, "failed": failed,
 }).ParseFS(files, "*.html"))
 
 // next returns the edition after e, which may be nil, for a view. It renders only the parts that have changed.

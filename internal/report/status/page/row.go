@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
@@ -23,6 +24,7 @@ type row struct {
 	Here    string // its state on this host, or empty if it is not configured here
 	Waiting string // why nobody serves it, as far as this host knows
 	Failing string // what does not work although this host holds its lock
+	Unpin   string // the command that ends its pin, or empty
 }
 
 // Order places the row among the others.
@@ -59,13 +61,27 @@ func rowsOf(v *View) []row {
 	}
 	rows := make([]row, 0, max(len(v.Addresses), len(here)))
 	for _, a := range v.Addresses {
-		rows = append(rows, newRow(withLocal(a, here[a.VIP], v.Local), here[a.VIP]))
+		r := newRow(withLocal(a, here[a.VIP], v.Local), here[a.VIP])
+		r.Unpin = unpinCommand(a, v.Local.Prefix)
+		rows = append(rows, r)
 		delete(here, a.VIP)
 	}
 	for _, a := range here {
 		rows = append(rows, newRow(Address{VIP: a.VIP, Group: a.Group, Service: a.Service, State: a.Lock, Node: a.Owner, Note: a.Note}, a))
 	}
 	return rows
+}
+
+// unpinCommand returns the command that ends the pin of an address. Anybody may have written the name of a lock, so
+// only a plain address gets into a command line.
+func unpinCommand(a Address, prefix string) string {
+	if addr, err := netip.ParseAddr(a.VIP); a.Pin == "" || err != nil || addr.Zone() != "" {
+		return ""
+	}
+	if prefix != config.DefaultPrefix {
+		return "consul-vip unpin -prefix=" + prefix + " " + a.VIP
+	}
+	return "consul-vip unpin " + a.VIP
 }
 
 // withLocal corrects what the keys say of an address where this host knows better. here may be nil.
