@@ -79,6 +79,8 @@ func TestJob(t *testing.T) {
 		{one, "-env=CONSUL_VIP_CONSUL_ADDRESS=$IP:8500", exitConfig, ownConsul},
 		{one, "-env=CONSUL_HTTP_ADDR=h:85000", exitConfig, "Impossible address"},
 		{one, "-env=NOMAD_ADDR=http://${NOMAD_IP_http}:4646", exitConfig, "Impossible address in NOMAD_ADDR"},
+		{one, "-env=CONSUL_HTTP_SSL=yes", exitConfig, "Invalid value in CONSUL_HTTP_SSL"},
+		{one, "-env=CONSUL_HTTP_SSL_VERIFY=on", exitConfig, "Invalid value in CONSUL_HTTP_SSL_VERIFY"},
 		{one + one, "", exitConfig, "vip.hcl:2:5"},
 		{byEnv, "", exitConfig, "-env"},
 		{one, "-env=CONSUL_VIP_VIP_ON_OUTAGE=stay", exitConfig, "Invalid on_outage"},

@@ -57,6 +57,11 @@ func (r *review) checkOptions() {
 			r.refuse(name, "Impossible address", plain+"For each client's own address, put this into a file instead:\n\n"+ownIP)
 		}
 	}
+	for _, name := range []string{"CONSUL_HTTP_SSL", "CONSUL_HTTP_SSL_VERIFY"} {
+		if _, err := setting.Bool(name, r.Env[name]); err != nil {
+			r.refuse(name, "Invalid value", "Write true or false.")
+		}
+	}
 	if !dialable(r.variable("NOMAD_ADDR")) {
 		r.refuse("NOMAD_ADDR", "Impossible address", plain+"Use one address for all clients, such as https://127.0.0.1:4646.")
 	}

@@ -3,8 +3,11 @@
 package setting
 
 import (
+	"cmp"
+	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -20,6 +23,15 @@ func Trim(s string) string {
 		}
 	}
 	return s
+}
+
+// Bool returns the value of a variable that is true or false, after [Trim]. An empty one is false.
+func Bool(name, value string) (bool, error) {
+	on, err := strconv.ParseBool(cmp.Or(Trim(value), "false"))
+	if err != nil {
+		return false, fmt.Errorf("%s is %q, but can only be true or false", name, value)
+	}
+	return on, nil
 }
 
 // Invisible reports whether a character is a blank of any kind, or a mark that shows nothing.
