@@ -11,7 +11,7 @@ import (
 const introduction = `consul-vip keeps a virtual IP on one healthy host of a Nomad or Consul cluster.
 
     echo 'vip "10.77.0.100" {}' >vip.hcl
-    consul-vip job -nomad-version="$(nomad version)" vip.hcl | nomad job run -
+    consul-vip job vip.hcl | nomad job run -
     consul-vip status
 
 Usage: consul-vip [--version] [--help] <command> [<args>]

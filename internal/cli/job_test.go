@@ -17,7 +17,48 @@ const ownConsul = `consul { address = "${env("NOMAD_IP_http", "127.0.0.1")}:8500
 const commandCheck = `check "web" { command = ["true"] }
 vip "10.77.0.2" { require = ["web"] }`
 
+// withNomad leaves on PATH only a nomad that is this script, or none if the script is empty.
+func withNomad(t *testing.T, script string) {
+	t.Helper()
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	if script != "" {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "nomad"), []byte("#!/bin/sh\n"+script), 0o700))
+	}
+}
+
+func TestJobAsksNomadForItsVersion(t *testing.T) {
+	const older, current = "\n    max_client_disconnect =", "\n    disconnect {"
+	for _, test := range []struct {
+		script, args string
+		code         int
+		says         string
+	}{
+		{"", "", exitOK, current},
+		{`[ "$*" = version ] && printf 'Nomad v1.7.7\nBuildDate 2024-04-16\n'`, "", exitOK, older},
+		{"echo Nomad v1.10.0+ent", "", exitOK, current},
+		{"echo Nomad v1.7.7", "-nomad-version=1.10", exitOK, current},
+		{"exit 1", "-nomad-version=1.7", exitOK, older},
+		{"exit 1", "", exitFailure, "nomad for its version, because -nomad-version is not set: exit status 1"},
+		{"echo hello", "", exitFailure, "not a version"},
+		{"echo Nomad v1.4.0", "", exitFailure, "1.5 or later"},
+		{"echo Nomad v1.5.0", "-node-pool=edge", exitUsage, "1.6 or later"},
+	} {
+		withNomad(t, test.script)
+		var stdout, stderr strings.Builder
+		assert.Equal(t, test.code, run(strings.Fields("job -vip=10.77.0.1 "+test.args), &stdout, &stderr), test)
+		assert.Contains(t, stdout.String()+stderr.String(), test.says, test)
+		assert.NotEqual(t, stdout.Len() > 0, stderr.Len() > 0, "%v: either a job or a complaint", test)
+	}
+}
+
+// The packages contain no guide.
+func TestJobHelpNamesNoGuide(t *testing.T) {
+	assert.NotContains(t, new(jobCommand).Help(), "docs/")
+}
+
 func TestJob(t *testing.T) {
+	withNomad(t, "")
 	t.Setenv("ADDRESS", "of the caller")
 	t.Setenv("CONSUL_VIP_LOG_LEVEL", "of the caller")
 	const (
@@ -34,8 +75,7 @@ func TestJob(t *testing.T) {
 		says       string
 	}{
 		{one, "", exitOK, `command = "consul-vip"`},
-		{one, "", exitOK, "\n    max_client_disconnect ="},
-		{one, "", exitOK, "-nomad-version: Warning"},
+		{one, "", exitOK, "\n    disconnect {"},
 		{one, "-nomad-version=1.7.7", exitOK, "\n    max_client_disconnect ="},
 		{one, "-nomad-version=v1.10", exitOK, "\n    disconnect {"},
 		{one, "-nomad-version=2.0.5+ent", exitOK, "\n    disconnect {"},
@@ -147,6 +187,7 @@ func TestJobAcceptsWhatWorksWithoutAWarning(t *testing.T) {
 }
 
 func TestThePlainJobIsWhatJobPrints(t *testing.T) {
+	withNomad(t, "")
 	shipped, err := os.ReadFile("../../nomad/agent.nomad.hcl")
 	require.NoError(t, err)
 	var stdout, stderr strings.Builder
@@ -156,6 +197,7 @@ func TestThePlainJobIsWhatJobPrints(t *testing.T) {
 
 // Nomad replaces the tasks only if the job differs. With Docker, the image's name sees to that.
 func TestJobCarriesTheVersionWithoutAnImage(t *testing.T) {
+	withNomad(t, "")
 	for flag, carries := range map[string]bool{"-binary=consul-vip": true, "-image=vip:1": false} {
 		var stdout, stderr strings.Builder
 		require.Equal(t, exitOK, run([]string{"job", "-vip=10.77.0.1", flag}, &stdout, &stderr))

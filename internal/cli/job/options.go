@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -25,30 +23,7 @@ type Options struct {
 	constraints []constraint
 }
 
-// version is a major and a minor version of Nomad, or nil if it is unknown.
-type version []int
-
-func (v version) atLeast(major, minor int) bool { return slices.Compare(v, version{major, minor}) >= 0 }
-
-var (
-	versionSyntax  = regexp.MustCompile(`^\s*(?:Nomad )?v?(\d{1,3})\.(\d{1,3})\b`)
-	variableSyntax = regexp.MustCompile(`^[A-Za-z_]\w*=`)
-)
-
-// SetNomadVersion takes a version such as "1.10", or the output of "nomad version".
-func (o *Options) SetNomadVersion(text string) error {
-	found := versionSyntax.FindStringSubmatch(text)
-	if found == nil {
-		return errors.New("not a version; use a value such as 1.10")
-	}
-	major, _ := strconv.Atoi(found[1])
-	minor, _ := strconv.Atoi(found[2])
-	o.nomad = version{major, minor}
-	if !o.nomad.atLeast(1, 5) { // which brought the block identity
-		return errors.New("the job needs Nomad 1.5 or later")
-	}
-	return nil
-}
+var variableSyntax = regexp.MustCompile(`^[A-Za-z_]\w*=`)
 
 // AddVariable takes NAME=VALUE. Env must not be nil.
 func (o *Options) AddVariable(text string) error {

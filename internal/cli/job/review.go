@@ -45,9 +45,6 @@ func (r *review) variable(name string) string { return setting.Trim(r.Env[name])
 
 // checkOptions needs no configuration.
 func (r *review) checkOptions() {
-	if r.nomad == nil {
-		r.warn("-nomad-version", "Not set", "Without it, Nomad 1.10 and later replace the agent of a client that has missed heartbeats.")
-	}
 	const (
 		plain = "Write a host and a port. Nomad replaces nothing in a value of -env. "
 		ownIP = `consul { address = "${env("NOMAD_IP_http", "127.0.0.1")}:8500" }`
