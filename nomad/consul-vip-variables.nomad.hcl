@@ -76,8 +76,9 @@ job "consul-vip" {
       # The agent asks Nomad why it is stopped, and leaves its addresses bound if another task follows.
       # With Nomad's ACLs, the task's identity needs a policy with read-job.
       # If keepalived or another program still has the addresses on this client, the agent waits.
+      # Nomad lets any local user write into an allocation, so the agent closes it, unless the group has other tasks.
       kill_signal = "SIGINT"
-      env         = { ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true" }
+      env         = { ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true", CLOSE_ALLOC_DIR = "true" }
       identity { file = true }
 
       # Allow a second for each 100 addresses. Above 30s, raise max_kill_timeout of the clients too.

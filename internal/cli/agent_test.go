@@ -10,10 +10,12 @@ import (
 
 func TestWaitIfBound(t *testing.T) {
 	for value, want := range map[string]bool{"": false, "false": false, "true": true} {
-		wait, err := waitIfBound(value)
+		t.Setenv(waitVariable, value)
+		wait, err := switchedOn(waitVariable)
 		require.NoError(t, err)
 		require.Equal(t, want, wait, value)
 	}
-	_, err := waitIfBound("soon")
+	t.Setenv(waitVariable, "soon")
+	_, err := switchedOn(waitVariable)
 	require.EqualError(t, err, `WAIT_IF_BOUND is "soon", but can only be true or false`)
 }

@@ -17,21 +17,22 @@ type Exposed struct {
 }
 
 // nomadTask matches a path in an allocation, and captures Nomad's data_dir, or its alloc_dir if that is elsewhere.
-var nomadTask = regexp.MustCompile(`^(.+?)(?:/alloc)?/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/`)
+var nomadTask = regexp.MustCompile(`^(.+?)(?:/alloc)?/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?:/|$)`)
 
-// fileModes finds a configuration that any local user can replace.
+// fileModes finds a configuration that any local user can replace, now or in Nomad's next allocation.
 func fileModes(f *Facts) (findings []Finding) {
 	for _, e := range f.Exposed {
-		cost, fix := "that user can add a hook, which runs with the agent's privileges and token", shell("chmod", "o-w", e.Writable)
-		if match := nomadTask.FindStringSubmatch(e.Writable); match != nil { // Nomad sets the modes inside each allocation
-			fix = shell("chmod", "700", match[1])
-			cost += "; but after the fix, raw_exec tasks with a user cannot start on this client, so beside those use consul-vip job -image"
+		finding := Finding{
+			Status: Warning, Found: fmt.Sprintf("any local user may write %s, and so replace %s", e.Writable, e.Path),
+			Cost: "that user can add a hook, which runs with the agent's privileges and token", Fix: shell("chmod", "o-w", e.Writable),
 		}
-		if !slices.ContainsFunc(findings, func(found Finding) bool { return found.Fix == fix }) {
-			findings = append(findings, Finding{
-				Status: Warning, Found: fmt.Sprintf("any local user may write %s, and so replace %s", e.Writable, e.Path),
-				Cost: cost, Fix: fix,
-			})
+		if match := nomadTask.FindStringSubmatch(e.Writable); match != nil { // Nomad sets the modes inside each allocation
+			finding.Found, finding.Fix = "any local user may enter Nomad's directory "+match[1], shell("chmod", "700", match[1])
+			finding.Cost = "that user can replace the program of a task that is starting, and so become root; " +
+				"but after the fix, raw_exec tasks with a user cannot start on this client"
+		}
+		if !slices.ContainsFunc(findings, func(found Finding) bool { return found.Fix == finding.Fix }) {
+			findings = append(findings, finding)
 		}
 	}
 	return findings
@@ -82,7 +83,8 @@ func withEntries(paths []string) []string {
 }
 
 // writableOn returns the first part of an absolute path by which any user can change what the path leads to, or an empty
-// string. It ends at a symbolic link, and at a directory that other users may not enter.
+// string. It ends at a symbolic link, and at a directory that other users may not enter. An allocation that the agent has closed
+// does not count as such, because the next one is open again until its task starts.
 func writableOn(path string) string {
 	const othersWrite, othersEnter = 0o002, 0o001
 	at := "/"
@@ -93,7 +95,7 @@ func writableOn(path string) string {
 			break
 		}
 		switch mode := info.Mode(); {
-		case mode.IsDir() && mode&othersEnter == 0, !mode.IsDir() && !mode.IsRegular():
+		case mode.IsDir() && mode&othersEnter == 0 && !nomadTask.MatchString(at), !mode.IsDir() && !mode.IsRegular():
 			return ""
 		case mode&othersWrite != 0 && (mode&fs.ModeSticky == 0 || at == path): // in a sticky directory, others can only add files
 			return at

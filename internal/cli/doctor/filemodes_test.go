@@ -23,6 +23,7 @@ func TestFileModes(t *testing.T) {
 		"the target of a link":      {"chmod 666 etc/a.hcl; ln -s etc/a.hcl link", "link", "chmod o-w etc/a.hcl"},
 		"a link":                    {"mkdir -m 777 open; ln -s ../etc open/link", "open/link/a.hcl", "chmod o-w open"},
 		"a task of Nomad":           {"mkdir -p -m 777 " + task + "; cp etc/a.hcl " + task, task, "chmod 700 nomad"},
+		"a closed allocation":       {"mkdir -p -m 777 " + task + "; chmod 700 " + task + "/../..", task, "chmod 700 nomad"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, err := os.MkdirTemp("/tmp", "modes") // other users cannot reach t.TempDir

@@ -34,6 +34,7 @@ type allocation struct {
 	DesiredDescription string
 	DesiredTransition  struct{ Migrate bool } // by a drain, or by `nomad alloc stop`
 	NextAllocation     string                 // that of a system job is on the same host
+	AllocatedResources struct{ Tasks map[string]struct{} }
 }
 
 // restarts reports whether a task that gets its kill signal is followed by another one.
@@ -52,13 +53,18 @@ func (a allocation) reason() string {
 // Restarts asks Nomad whether it starts this process's task again, in this allocation or in the next one. Nomad has the
 // same signal for an update, a restart and a stop. The reason of a stop may be empty. Restarts returns within half a second.
 func Restarts(ctx context.Context) (restarts bool, reason string, err error) {
+	a, err := ask(ctx)
+	return err == nil && a.restarts(), a.reason(), err
+}
+
+// ask reads this process's allocation in either way, within askTimeout.
+func ask(ctx context.Context) (allocation, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	a, err := askTaskAPI(ctx)
-	if err != nil {
-		a, err = askHTTP(ctx)
+	if a, err := askTaskAPI(ctx); err == nil {
+		return a, nil
 	}
-	return err == nil && a.restarts(), a.reason(), err
+	return askHTTP(ctx)
 }
 
 // Check tries both ways of [Restarts], and logs what is missing before it matters.
