@@ -2,8 +2,8 @@
 #
 #   consul acl policy create -name consul-vip -rules @acl-policy.hcl
 #
-# Prefer a token for each host with host-policy.hcl. That file also explains the rules, and
-# those to add for checks and pools.
+# Prefer a token for each host, with the rules that "consul-vip policy" prints. That command
+# also prints the rules to add here for the services of checks and pools.
 
 key_prefix "consul-vip/" {
   policy = "write"

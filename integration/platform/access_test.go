@@ -135,6 +135,8 @@ func operate(s *scene.Access, token *api.ACLToken, h1, h2 *lab.Host) {
 		{[]string{"drain", "-node=" + h1.Name}, h2},
 		{[]string{"undrain", "-node=" + h1.Name}, h2},
 		{[]string{"move", vip, "-to=" + h1.Name}, h1},
+		{[]string{"move", vip, "-to=" + h2.Name}, h2},
+		{[]string{"move", vip, "-pin", "-to=" + h1.Name}, h1},
 		{[]string{"unpin", vip}, h1},
 		{[]string{"release", vip}, h2},
 	} {
@@ -167,7 +169,7 @@ func runLocked(s *scene.Access, h *lab.Host, token *api.ACLToken) {
 	s.Contains(string(out), "locked", "output of the command under consul lock")
 }
 
-// rule finds the rules of a policy, without the comments.
+// rule finds the rules of a policy.
 var rule = regexp.MustCompile(`(?ms)^(\w+) ("[^"]*") \{\s*policy = ("\w+")\s*\}`)
 
 // testMissingRules takes each rule of the shipped policy away, from one instance
@@ -254,11 +256,8 @@ func testRuleWithdrawn(t *testing.T, s *scene.Access) {
 	s.Traffic.Seen(h1)
 }
 
-// commented finds the rule for a check in the comments of the shipped policy.
-var commented = regexp.MustCompile(`(?m)^#\s+(service "traefik" \{.*\})$`)
-
 // testRuleForACheck has an address require the health of a service that the token may not
-// read. The instance names the rule that the shipped policy mentions, takes nothing, and
+// read. The instance names the rule, takes nothing, and
 // serves when the rule is there. It names the rule again when that is withdrawn.
 func testRuleForACheck(t *testing.T, s *scene.Access) {
 	h1, shipped := s.Servers[0], scene.HostPolicy(t, s.Servers[0])
@@ -269,18 +268,17 @@ func testRuleForACheck(t *testing.T, s *scene.Access) {
 	c := scene.WithToken(token.SecretID)
 	p := s.StartFrom(h1, s.Configure(h1, s.HCL(scene.Config{VIP: `require = ["traefik"]`})+`check "traefik" { service = "traefik" }`), c.Env...)
 	s.Await(scene.Mentions(p, missingRule))
-	needed := commented.FindStringSubmatch(shipped)
-	s.Len(needed, 2)
+	const needed = `service "traefik" { policy = "read" }`
 	s.Pass(scene.Calm)
-	s.Equal(needed[1:], rules(p), "rules named, once each")
+	s.Equal([]string{needed}, rules(p), "rules named, once each")
 	s.Holds(s.Addresses.Unbound())
-	change(s, policy, shipped+needed[1])
+	change(s, policy, shipped+needed)
 	s.Await(s.OwnedBy(h1))
 	s.Await(scene.Mentions(p, "all required permissions"))
 
 	change(s, policy, shipped)
 	s.AwaitWithin(2*scene.Soon, scene.Expect("the rule to be named again", func() error {
-		if named := rules(p); len(named) != 2 || named[1] != needed[1] {
+		if named := rules(p); len(named) != 2 || named[1] != needed {
 			return fmt.Errorf("rules named: %q", named)
 		}
 		return nil

@@ -40,6 +40,8 @@ func TestNomadGuide(t *testing.T) {
 	first, tasks := r.systems[0], r.tasks()
 	r.runs("echo 'namespace", first)
 	config := r.page.file("vip.hcl")
+	write(first, "vip.hcl", config)
+	r.createsTokens()
 	printJob, plan, run := r.page.next("consul-vip job"), r.page.next("nomad job plan"), r.page.next("nomad job run")
 	update := func() {
 		write(first, "vip.hcl", config)
@@ -51,7 +53,7 @@ func TestNomadGuide(t *testing.T) {
 
 	write(first, "vip.hcl", strings.Replace(config, "require", "requires", 1))
 	_, err := r.shell(first, printJob)
-	r.ErrorContains(err, "vip.hcl:15:3")
+	r.ErrorContains(err, "vip.hcl:12:3")
 	_, err = r.shell(first, run)
 	r.Error(err)
 	r.Contains(r.does(first, "nomad job status"), "No running jobs")
@@ -110,7 +112,6 @@ func newSecureCluster(t *testing.T) *recipe {
 		b.Does("cp", "-r", "/etc/nomad-tls", "/etc/consul-vip-tls")
 		r.serveHTTP(b.Host, ":8080", func(http.ResponseWriter, *http.Request) {})
 	}
-	r.createsTokens()
 	chmod := r.page.next("chmod 700")
 	r.writes("/etc/nomad.d/consul-vip.hcl")
 	r.startsNomad(secureNomad)

@@ -18,7 +18,7 @@ func TestWrongTokenIsNotReady(t *testing.T) {
 	for name, rules := range map[string]string{
 		"unknown":            "",
 		"for other keys":     strings.Replace(policy, `"consul-vip/"`, `"other/"`, 1),
-		"keys are read-only": strings.Replace(policy, "\"consul-vip/\" {\n  policy = \"write\"", "\"consul-vip/\" {\n  policy = \"read\"", 1),
+		"keys are read-only": strings.Replace(policy, `"consul-vip/" { policy = "write"`, `"consul-vip/" { policy = "read"`, 1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, h, secret := scene.NewAccess(t, w), w.Servers[0], unknownToken

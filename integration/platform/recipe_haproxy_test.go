@@ -36,11 +36,11 @@ func TestRecipeHAProxy(t *testing.T) {
 		r.Await(r.ServesAll(h1.Host))
 	}
 
-	r.createsTokens()
-	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.writes("/etc/haproxy/haproxy.cfg")
 	r.runs("systemctl reload haproxy", h1, h2)
 	r.writes("/etc/consul-vip/vip.hcl")
+	r.createsTokens()
+	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.writes("/etc/systemd/system/consul-vip.service.d/site.conf")
 	r.runs("consul-vip validate", h1, h2)
 	r.migrates(h1, h2, web)

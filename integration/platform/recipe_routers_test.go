@@ -18,11 +18,11 @@ func TestRecipeRouters(t *testing.T) {
 	inner := r.bootInstalled(r.ConsulServers[2]) // and the server of Prometheus
 	outside := r.wiresRouters(inner.Host)
 
-	r.createsTokens()
 	r.writes("/etc/sysctl.d/90-router.conf")
 	r.writes("/etc/nftables.conf")
 	r.runs("systemctl enable nftables", r.systems...)
 	r.writes("/etc/consul-vip/vip.hcl")
+	r.createsTokens()
 	r.writes("/etc/systemd/system/consul-vip.service.d/site.conf")
 	r.runs("systemctl daemon-reload", r.systems...)
 	r.sees("consul-vip doctor", `(?s)10.77.0.100 +held .* h1:100 h2:100.*192.168.1.1 +held .* h1:100 h2:100`, r.systems...)

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/consul/api"
-
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -158,27 +156,6 @@ func (r *recipe) follows(section string) (back func()) {
 	page := r.page
 	r.page = openPage(r.T.T, section)
 	return func() { r.page = page }
-}
-
-// createsTokens creates a policy and a token for each host. Nothing later has Consul's management token.
-func (r *recipe) createsTokens() {
-	r.T.Helper()
-	defer r.follows("start/install.md#Tokens")()
-	r.env = []string{"CONSUL_HTTP_TOKEN=" + scene.ManagementToken}
-	commands := r.page.next("node=$(hostname)")
-	for _, b := range r.systems { // they all have this machine's host name
-		r.does(b, strings.Replace(commands, "$(hostname)", b.Host.Name, 1))
-	}
-	r.env = nil
-	for _, b := range r.systems {
-		token := strings.TrimSpace(b.Does("cat", "/etc/consul-vip.token"))
-		for _, server := range r.Cluster.Servers {
-			r.Retry("reading the new token on "+server.Host.Name, func() error {
-				_, _, err := server.API.ACL().TokenReadSelf(&api.QueryOptions{Token: token, AllowStale: true})
-				return err
-			})
-		}
-	}
 }
 
 // alertDelay finds how long the condition of an alert must last. examples/alerts_test.yml tests those times.

@@ -8,8 +8,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
+	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/internal/cli/policy"
 )
 
 // ManagementToken is the token of a lab with ACLs that may do everything.
@@ -69,8 +72,10 @@ func (s *Access) WithTokenFile(token string) (c Config, path string) {
 	return Config{Consul: fmt.Sprintf("  token_file = %q", path)}, path
 }
 
-// HostPolicy returns the policy that the manual teaches, for a host.
+// HostPolicy returns the policy of a host's agent that has the default settings, and neither checks nor pools.
 func HostPolicy(t *testing.T, h *lab.Host) string {
 	t.Helper()
-	return strings.ReplaceAll(Example(t, "host-policy.hcl"), "NODE", h.Name)
+	cfg, err := config.Parse("vip.hcl", []byte(`vip "10.77.0.100" {}`))
+	require.NoError(t, err)
+	return policy.Text(cfg, h.Name)
 }

@@ -22,7 +22,7 @@ var commandGroups = []struct {
 	title string
 	names []string
 }{
-	{"Set up", []string{"validate", "doctor", "job", "agent", "import"}},
+	{"Set up", []string{"validate", "policy", "doctor", "job", "agent", "import"}},
 	{"Look", []string{"status", "history", "members", "pools", "probe"}},
 	{"Operate", []string{"drain", "undrain", "move", "unpin", "release"}},
 	{"Other", []string{"announce", "stop", "version"}},

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -158,35 +159,32 @@ func (c *Client) explainFailure(ctx context.Context, err error) error {
 	return fmt.Errorf("checking the token's permissions: %w", err)
 }
 
-// Rules returns a log message for each rule that the token's policy lacks, in HCL. The
-// rule is part of the message, because the log would escape its quotes in a field.
-func Rules(lacking []Permission) []string {
-	var rules []string
-	add := func(kind, name, policy string) {
-		rules = append(rules, fmt.Sprintf("missing ACL permission: %s %q { policy = %q }", kind, name, policy))
+// Rule returns the rule of an ACL policy that grants the permission, in HCL. It is empty for the session of a node whose name is
+// unknown: never advise to write the sessions of all nodes.
+func (p Permission) Rule() string {
+	kind, name := p.Resource, p.Segment
+	switch {
+	case p == Permission{"session", "write", ""}:
+		return ""
+	case kind == "service" && strings.HasSuffix(name, "*"):
+		kind, name = "service_prefix", strings.TrimSuffix(name, "*")
+	case kind == "key", name == "":
+		kind += "_prefix"
 	}
+	// Consul reads HCL 1, which has Go's escapes, but none between "${" and "}".
+	quoted := strings.ReplaceAll(strconv.Quote(name), "${", `\u0024{`)
+	return fmt.Sprintf("%s %s { policy = %q }", kind, quoted, p.Access)
+}
+
+// Rules returns a log message for each rule that the token's policy lacks. The
+// rule is part of the message, because the log would escape its quotes in a field.
+func Rules(lacking []Permission) (messages []string) {
 	for _, p := range lacking {
-		switch p.Resource {
-		case "key":
-			add("key_prefix", p.Segment, p.Access)
-		case "agent", "session":
-			switch {
-			case p.Segment != "":
-				add(p.Resource, p.Segment, p.Access)
-			case p.Access == "read": // never advise to write the sessions of all nodes
-				add(p.Resource+"_prefix", "", p.Access)
-			}
-		case "service":
-			if prefix, ok := strings.CutSuffix(p.Segment, "*"); ok {
-				add("service_prefix", prefix, p.Access)
-			} else {
-				add("service", p.Segment, p.Access)
-			}
-		default:
-			add(p.Resource, p.Segment, p.Access)
+		if rule := p.Rule(); rule != "" {
+			messages = append(messages, "missing ACL permission: "+rule)
 		}
 	}
-	return rules
+	return messages
 }
 
 // MayLackPermission reports whether a missing permission may be the reason for

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"flag"
+	"io"
+
+	"github.com/consul-vip/consul-vip/internal/cli/policy"
+)
+
+type policyCommand struct {
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	packaged       string // the directory to read if there is nothing else
+}
+
+func (*policyCommand) Synopsis() string { return "Print the ACL policy that a host's agent needs" }
+
+func (c *policyCommand) Help() string {
+	fs, _ := c.flags(nil)
+	return help("policy -node=NAME [options] [FILE|DIR ...]", `
+  Prints the policy for Consul's ACLs that an agent with this configuration needs
+  on one node. It takes the configuration as job does, and contacts nothing.
+
+    consul-vip policy -node=h1 vip.hcl |
+      consul acl policy create -name=consul-vip-h1 -rules=-
+    consul acl token create -policy-name=consul-vip-h1
+
+  The policy lets the agent:
+
+    - write its keys and its history,
+    - hold a session on its own node, and see which nodes have the other sessions,
+    - read the name and the settings of its Consul agent,
+    - register its own service, whose check ends the session if the agent dies,
+    - read the services of its checks and pools.
+
+  Exit codes: 0 printed, 1 failure, 2 usage, 3 a problem in the configuration.`, fs)
+}
+
+type policyOptions struct {
+	remoteConfig
+	node string
+}
+
+func (*policyCommand) flags(out io.Writer) (*flag.FlagSet, *policyOptions) {
+	fs, o := flagSet("policy", out), new(policyOptions)
+	o.register(fs)
+	fs.StringVar(&o.node, "node", "", "the host's `name` in consul members, also if the configuration has a node_name")
+	return fs, o
+}
+
+func (c *policyCommand) Run(args []string) int {
+	fs, o := c.flags(c.stderr)
+	if err := parse(fs, args); err != nil {
+		return exitCode(err)
+	}
+	return report(c.stderr, c.print(fs, o))
+}
+
+func (c *policyCommand) print(fs *flag.FlagSet, o *policyOptions) error {
+	if o.node == "" {
+		return usageError(`policy needs -node, with the host's name in "consul members"`)
+	}
+	texts, files, err := o.sources(fs, c.stdin, c.packaged)
+	if err != nil {
+		return err
+	}
+	cfg, _, err := texts.Collect(o.ClientEnv(), files...)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(c.stdout, policy.Text(cfg, o.node))
+	return err
+}
