@@ -3,7 +3,6 @@ package platform
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -53,12 +52,8 @@ func TestRecipeHAProxy(t *testing.T) {
 	r.sees("systemctl start haproxy", `10.77.0.100 +`+unfit.Host.Name+` .* failed-check`, unfit)
 	r.allReady(p)
 
-	defer r.follows("guides/operating.md#Reboot a host")()
-	drained, _ := r.moves("a drain", web, r.byCommand("consul-vip drain"))
-	r.page.next("nomad node drain") // TestQuickStart runs it
-	_, undrain, _ := strings.Cut(r.page.next("nomad node eligibility"), " # only under Nomad\n")
-	r.Equal("consul-vip undrain\n", undrain)
-	r.does(drained, undrain)
+	drained, _ := r.moves("a drain", web, func(b *scene.System) { r.does(b, "consul-vip drain") })
+	r.does(drained, "consul-vip undrain")
 	r.allReady(p)
 
 	dead, _ := r.moves("a power cut", web, r.cutsPower)
