@@ -24,7 +24,8 @@ type checker struct {
 	pooled   Pool                     // the addresses of all pools
 	spelling speller
 
-	topWitnesses []netip.Addr // the default of every address
+	topCheck     hostCheckKeys // what every address inherits
+	topWitnesses []netip.Addr  // the default of every address
 	witnessKeys  []witnessKey
 }
 
@@ -57,7 +58,8 @@ func (c *checker) config(body hcl.Body) *Config {
 		MaxARPRate: value(c, raw.MaxARPRate, 0, arpRate),
 		Consul:     single(c, "consul", raw.Consul, rawConsul.at, c.consul),
 	}
-	cfg.HostCheck = single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.topHostCheck)
+	c.topCheck = single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.topHostCheck)
+	cfg.HostCheck = c.topCheck.withDefaults()
 	c.topWitnesses = c.witnesses(raw.HostCheck, nil)
 	for _, vip := range raw.VIPs {
 		cfg.VIPs = append(cfg.VIPs, c.vip(vip, cfg))
@@ -120,7 +122,7 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 		Require:      once(c, raw.Require, nil, checkNames),
 		WhenNoneFit:  once(c, raw.WhenNoneFit, def.whenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
 		Announce:     single(c, "announce", raw.Announce, rawAnnounce.at, c.announce),
-		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(top.HostCheck)),
+		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(c.topCheck)).withDefaults(),
 	}
 	vip.ResetConnections = value(c, raw.Reset, false, unchecked[bool])
 	if !isSet(raw.Require) && def != poolDefaults {
@@ -161,22 +163,6 @@ func (c *checker) strictHostCheck(raw rawVIP) {
 	if len(raw.HostCheck) > 0 {
 		c.warn("Needless host_check block", raw.HostCheck[0].Range, fmt.Sprintf(`With takeover = "strict"%s there is no host check: `+
 			"the address stays with its owner until the owner's session has expired. Remove the block.", byVariable(raw.Takeover)))
-	}
-}
-
-// topHostCheck checks the host_check block at the top level.
-func (c *checker) topHostCheck(raw rawHostCheck) HostCheck {
-	byDefault := HostCheck{Interval: DefaultHostCheckInterval, Misses: DefaultHostCheckMisses}
-	return c.hostCheck(byDefault)(complete(c.env, raw, "host_check"))
-}
-
-// hostCheck returns a check of a host_check block whose missing keys are as in def.
-func (c *checker) hostCheck(def HostCheck) func(rawHostCheck) HostCheck {
-	return func(raw rawHostCheck) HostCheck {
-		return HostCheck{
-			Interval: value(c, raw.Interval, def.Interval, hostCheckInterval),
-			Misses:   value(c, raw.Misses, def.Misses, misses),
-		}
 	}
 }
 

@@ -29,7 +29,7 @@ func defaults(addr string) *config.Config {
 			SessionTTL: 30 * time.Second,
 			CheckTTL:   5 * time.Second,
 		},
-		HostCheck: config.HostCheck{Interval: 25 * time.Millisecond, Misses: 8},
+		HostCheck: config.HostCheck{Interval: 25 * time.Millisecond, Misses: 32},
 		VIPs:      []config.VIP{vip(addr)},
 	}
 }
@@ -43,7 +43,7 @@ func vip(addr string) config.VIP {
 		Takeover:   config.TakeoverProbe,
 		DeadMan:    7 * time.Second,
 		Announce:   config.Announce{Interval: 10 * time.Second, Jitter: time.Second},
-		HostCheck:  config.HostCheck{Interval: 25 * time.Millisecond, Misses: 8},
+		HostCheck:  config.HostCheck{Interval: 25 * time.Millisecond, Misses: 32},
 
 		WhenNoneFit: config.NoneFitKeep,
 	}
@@ -163,16 +163,16 @@ var goodSources = []struct {
 			when_none_fit = "release"
 		}`, func(c *config.Config) {
 		usual := func(name string) config.Check {
-			return config.Check{Name: name, Interval: time.Second, Timeout: 500 * time.Millisecond, Rise: 3, Fall: 2}
+			return config.Check{Name: name, Interval: time.Second, Timeout: 900 * time.Millisecond, Rise: 3, Fall: 2}
 		}
 		text, quick, ok := usual("text"), usual("quick"), usual("ok")
-		text.HTTP, text.ExpectText = "http://[::1]:8080", "pong"
-		quick.TCP, quick.Interval, quick.Timeout = "localhost:443", 200*time.Millisecond, 100*time.Millisecond
+		text.HTTP, text.ExpectText, text.Interval = "http://[::1]:8080", "pong", 300*time.Millisecond
+		quick.TCP, quick.Interval = "localhost:443", 200*time.Millisecond
 		ok.Command = []string{"/usr/local/bin/ok", "-q"}
 		c.Checks = []config.Check{{
 			Name: "web", HTTP: "https://127.0.0.1:8443/ping", Header: map[string]string{"Host": "www.example.com"},
 			TLSSkipVerify: true, ExpectStatus: 204, Interval: 2 * time.Second, Timeout: time.Second, Rise: 1, Fall: 5,
-		}, text, quick, ok, {Name: "consul", Service: "traefik", Interval: time.Second, Timeout: 500 * time.Millisecond, Rise: 1, Fall: 1}}
+		}, text, quick, ok, {Name: "consul", Service: "traefik", Interval: time.Second, Timeout: 900 * time.Millisecond, Rise: 1, Fall: 1}}
 		c.VIPs[0].Require, c.VIPs[0].WhenNoneFit = []string{"web", "consul", "text", "quick", "ok"}, config.NoneFitRelease
 	}},
 	{"http", `
@@ -187,8 +187,8 @@ var goodSources = []struct {
 	{"host check for all", `
 		host_check { interval = "1s" }
 		vip "10.77.0.100" {}`, func(c *config.Config) {
-		c.HostCheck.Interval = time.Second
-		c.VIPs[0].HostCheck.Interval = time.Second
+		c.HostCheck = config.HostCheck{Interval: time.Second, Misses: 8}
+		c.VIPs[0].HostCheck = c.HostCheck
 	}},
 	{"host check of a vip", `
 		host_check {
@@ -222,7 +222,7 @@ var goodSources = []struct {
 				misses   = null
 			}
 		}`, func(c *config.Config) {
-		c.HostCheck.Misses = 0
+		c.HostCheck.Misses, c.VIPs[0].HostCheck.Misses = 0, 8
 		c.VIPs = append(c.VIPs, vip("10.77.0.101/32"))
 		c.VIPs[1].HostCheck.Misses = 0
 	}},

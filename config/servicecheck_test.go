@@ -43,11 +43,21 @@ func TestACheckRefusesTheKeysOfOtherKinds(t *testing.T) {
 	}
 }
 
-func TestTimeoutOfACheck(t *testing.T) {
-	for timeout, want := range map[string]time.Duration{`null`: 100 * time.Millisecond, `"200ms"`: 200 * time.Millisecond, `"2s"`: 2 * time.Second} {
-		cfg, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\ntcp = \"127.0.0.1:80\"\ninterval = \"200ms\"\ntimeout = %s\n}", timeout))
+func TestTimesOfACheck(t *testing.T) {
+	const ms, http, tcp = time.Millisecond, `http = "http://127.0.0.1/"`, `tcp = "127.0.0.1:80"`
+	for keys, want := range map[string]struct{ interval, timeout time.Duration }{
+		http:                         {300 * ms, 900 * ms},
+		tcp:                          {time.Second, 900 * ms},
+		`service = "web"`:            {time.Second, 900 * ms},
+		`command = ["true"]`:         {time.Second, 900 * ms},
+		http + `; interval = "2s"`:   {2 * time.Second, 900 * ms},
+		tcp + `; interval = "200ms"`: {200 * ms, 900 * ms},
+		http + `; timeout = "2s"`:    {300 * ms, 2 * time.Second},
+		tcp + `; timeout = "200ms"`:  {time.Second, 200 * ms},
+	} {
+		cfg, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\n%s\n}", strings.ReplaceAll(keys, ";", "\n")))
 		require.NoError(t, err)
-		assert.Equal(t, want, cfg.Checks[0].Timeout)
-		assert.Equal(t, 200*time.Millisecond, cfg.Checks[0].Interval)
+		assert.Equal(t, want.interval, cfg.Checks[0].Interval, keys)
+		assert.Equal(t, want.timeout, cfg.Checks[0].Timeout, keys)
 	}
 }

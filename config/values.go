@@ -81,7 +81,7 @@ func priority(n float64) (int, string) {
 // misses accepts no less than three, because a switch may drop two frames in a row, and
 // 0, which turns the host check off.
 func misses(n float64) (int, string) {
-	if n != 0 && (n < 3 || n > 100 || n != math.Trunc(n)) {
+	if n != 0 && (n < 3 || n > maxMisses || n != math.Trunc(n)) {
 		return 0, fmt.Sprintf("%v is not an integer between 3 and 100, or 0 to disable the host check.", n)
 	}
 	return int(n), ""

@@ -91,7 +91,7 @@ func TestVariables(t *testing.T) {
 			c.VIPs[0].WhenNoneFit = config.NoneFitRelease
 			c.VIPs = append(c.VIPs, vip("10.77.0.101/32"))
 			c.VIPs[1].WhenNoneFit, c.VIPs[1].Require = config.NoneFitRelease, []string{"a"}
-			c.Checks = []config.Check{{Name: "a", TCP: "127.0.0.1:80", Interval: time.Second, Timeout: 500 * time.Millisecond, Rise: 3, Fall: 2}}
+			c.Checks = []config.Check{{Name: "a", TCP: "127.0.0.1:80", Interval: time.Second, Timeout: 900 * time.Millisecond, Rise: 3, Fall: 2}}
 		}},
 		{"an empty variable is missing", "", []string{oneVIP, "CONSUL_VIP_LOG_LEVEL=", "CONSUL_VIP_NODE_NAME=", "CONSUL_VIP_NONSENSE="}, func(*config.Config) {}},
 		{"variables of others", "", []string{oneVIP, "CONSUL_VIP_HOOK_EVENT=acquired", "CONSUL_VIPS=1", "LOG_LEVEL=debug", "CONSUL_HTTP_ADDR=x", "nonsense"}, func(*config.Config) {}},

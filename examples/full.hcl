@@ -86,12 +86,12 @@ http {
 # The hosts next in line for an address ping the owner's host every interval, 5ms
 # to 1s, and confirm a silence by ARP. After misses unanswered requests in a row, 3 to
 # 100, while the gateway or another host answers, the address moves without waiting
-# for Consul. With these values that takes about 0.2 s. A host that is paused
-# for longer, such as a virtual machine during a snapshot, loses its addresses.
+# for Consul. Unset, misses is 0.8 s divided by interval, but 8 to 100. A host that is
+# paused for longer, such as a virtual machine during a snapshot, loses its addresses.
 # misses = 0 turns the check off. docs/reference/network.md says what it costs your network.
 host_check {
   interval = "25ms"
-  misses   = 8
+  misses   = null
 
   # Up to 8 stations that are always there, such as a switch. One in the subnet of an
   # address shows that this host is heard, as the gateway does.
@@ -126,9 +126,9 @@ check "traefik" {
   expect          = null
 
   # The time between two runs, 100ms to 1h, and how long one may take, 1ms to 1h.
-  # Runs never overlap: a long one delays the next.
-  interval = "1s"
-  timeout  = "500ms"
+  # Runs never overlap: a long one delays the next. Without http, interval is 1s by default.
+  interval = "300ms"
+  timeout  = "900ms"
 
   # How many runs in a row, 1 to 100, must succeed before the service is fit, and fail
   # before it is not. Before the first ones it is not fit.
@@ -251,7 +251,7 @@ vip "10.77.0.100" {
   # The host check for this address alone. Unset keys are as in the block above.
   host_check {
     interval  = "25ms"
-    misses    = 8
+    misses    = null
     witnesses = []
   }
 }

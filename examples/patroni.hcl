@@ -2,17 +2,13 @@
 # cluster has this file. Patroni elects the primary; the addresses only follow its REST API.
 
 check "primary" {
-  http     = "http://127.0.0.1:8008/primary"
-  interval = "1s"
-  timeout  = "900ms"
-  rise     = 1
+  http = "http://127.0.0.1:8008/primary"
+  rise = 1
 }
 
 # A replica that is at most 16 MB behind the primary.
 check "replica" {
-  http     = "http://127.0.0.1:8008/replica?lag=16MB"
-  interval = "1s"
-  timeout  = "900ms"
+  http = "http://127.0.0.1:8008/replica?lag=16MB"
 }
 
 vip "10.77.0.100" {

@@ -34,7 +34,7 @@ func newLongDatabaseScene(t *testing.T) *databaseScene {
 func newSteadyDatabaseScene(t *testing.T) *databaseScene {
 	t.Helper()
 	needsLongPatroni(t)
-	return newDatabaseScene(t, 3, strings.NewReplacer(`"1s"`, `"5s"`, `"900ms"`, `"4900ms"`).Replace(scene.Example(t, "patroni.hcl")))
+	return newDatabaseScene(t, 3, strings.ReplaceAll(scene.Example(t, "patroni.hcl"), "  http = ", "interval = \"5s\"\ntimeout = \"4900ms\"\nhttp = "))
 }
 
 // switchover makes a replica the primary, as patronictl does.

@@ -20,7 +20,7 @@ func plainConfig(addrs int) config.Config {
 			Prefix: netip.PrefixFrom(addr, addr.BitLen()), Interface: ifname, Priority: config.DefaultPriority,
 			OnConflict: config.ConflictExit, OnLoss: config.LossExit, Takeover: config.TakeoverProbe,
 			DeadMan: 5 * sec, Announce: config.Announce{Interval: 10 * sec, Jitter: sec},
-			HostCheck: config.HostCheck{Interval: config.DefaultHostCheckInterval, Misses: config.DefaultHostCheckMisses},
+			HostCheck: quickHostCheck,
 		})
 	}
 	return cfg

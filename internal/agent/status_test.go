@@ -133,7 +133,7 @@ func TestLocalStatusOfAHostCheck(t *testing.T) {
 		began := time.Now()
 		check := h.checks.Running()[0]
 		want := status.HostCheck{
-			Node: "h2", Host: "10.0.0.22", Interface: "eth0", Addresses: vips, State: "unknown", Since: began, Misses: 8,
+			Node: "h2", Host: "10.0.0.22", Interface: "eth0", Addresses: vips, State: "unknown", Since: began, Misses: 32,
 		}
 		first := func() status.HostCheck {
 			checks := h.status(t).HostChecks

@@ -41,7 +41,7 @@ func TestSharedKeepsItsForm(t *testing.T) {
 		"require": "[], but [db, web] for 10.0.0.1", "when_none_fit": "keep", "bind": "true",
 		"preempt": "false, but true for 10.0.0.1", "preempt_delay": "10s",
 		"on_loss": "exit", "on_outage": "release", "on_conflict": "exit", "takeover": "probe", "dead_man": "7s", "reset_connections": "false",
-		"host_check.misses": "8, but 0 for 10.0.0.2", "host_check.interval": "25ms",
+		"host_check.misses": "32, but 0 for 10.0.0.2", "host_check.interval": "25ms",
 	}, Shared(cfg))
 }
 
