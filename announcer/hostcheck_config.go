@@ -79,7 +79,4 @@ type HostState struct {
 	Heard int       // intervals with an answer since the check began; never decreases
 	Dead  bool      // the last intervals were missed, as many as HostCheckConfig.Misses
 	Since time.Time // when the host was heard last, or the check began
-
-	// Indirect says that a dead host was heard again by a frame that may be a switch's: see [Claim].
-	Indirect bool
 }

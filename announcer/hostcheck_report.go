@@ -31,7 +31,6 @@ func (h *hostCheck) hear(iv *interval) {
 		h.config.Missed.Store(0)
 	}
 	if wasDead {
-		h.indirect = slices.ContainsFunc(wires, func(w *Wire) bool { return !w.receiver.indirect.from(h.config.Host.MACs...).Before(last) })
 		h.tellState()
 	}
 }
@@ -102,5 +101,5 @@ func (h *hostCheck) tellMiss(until time.Time, before heartbeat.State) {
 
 func (h *hostCheck) tellState() {
 	s := h.judge.State()
-	h.changed(HostState{Heard: s.Heard, Dead: s.Dead(), Since: s.Since, Indirect: h.indirect})
+	h.changed(HostState{Heard: s.Heard, Dead: s.Dead(), Since: s.Since})
 }

@@ -78,9 +78,8 @@ var effects = map[Kind]effect{
 }
 
 const (
-	// hostCheck is the default interval x misses. A host that was wrongly taken for dead may miss
-	// up to missFactor times as many for a day.
-	hostCheck, missFactor = 200 * time.Millisecond, 4
+	// hostCheck is the default interval x misses.
+	hostCheck = 800 * time.Millisecond
 	// consulLate is how long Consul may take to answer. A host that waits longer counts as without it.
 	consulLate = 500 * time.Millisecond
 	// repeats is the time to repeat a request that was refused twice: pauses of 200 and 400 ms.
@@ -92,7 +91,7 @@ const (
 // settingsOf returns the settings of an address in a run, as far as they never change.
 func (o options) settingsOf(i int) availability.Settings {
 	s := availability.Settings{
-		SessionTTL: sessionTTL, CheckTTL: checkTTL, DeadMan: deadMan(i), HostCheck: missFactor * hostCheck,
+		SessionTTL: sessionTTL, CheckTTL: checkTTL, DeadMan: deadMan(i), HostCheck: hostCheck, Pause: hostCheck,
 		Check: availability.CheckTime(checkFall, checkInterval, checkTimeout), Hook: hookTimeout,
 		Members: hosts, MaxARPRate: o.maxARPRate, Consul: consulLate,
 	}

@@ -24,7 +24,7 @@ type excuse struct {
 	down     func(situation) bool // the address is not served, although a host could serve it
 	leaves   func(situation) bool // it has just left a host
 	transfer func(situation) bool // a host that could go on serving has just transferred its lock
-	slow     func(situation) bool // a host has fallen silent, and the host check is to notice that
+	slow     func(situation) bool // a host has fallen silent, and the host check need not give a verdict
 	entry    func(falsehood) bool // the history says something false
 }
 
@@ -39,8 +39,6 @@ type bound struct {
 	adds    availability.Cause
 	moves   int
 	endless bool
-	// misses multiplies the misses of a slow host check; 0: it need not give a verdict.
-	misses int
 }
 
 // duration returns lasts for a cluster.

@@ -199,11 +199,6 @@ var excuses = []*excuse{
 		when:   "there is no gateway, the switch answers for hosts, and the host check takes a second or more",
 		covers: "those of a silent host", bound: noVerdict, manual: lateTakeovers,
 	},
-	{
-		name: "silent before", slow: situation.missedBefore,
-		when:   "a host that falls silent has seemed dead before",
-		covers: "those of that host", bound: bound{misses: 4}, manual: "docs/reference/network.md#virtual-machines-and-link-flaps",
-	},
 
 	// Availability: an address moves without a fault of its own.
 	{
@@ -379,7 +374,7 @@ var (
 	anyMoves      = bound{adds: availability.Handover, endless: true}
 	oneHandover   = bound{adds: availability.Handover, moves: 1}
 	oneTransfer   = bound{adds: availability.TakeBack, moves: 1}
-	noVerdict     = bound{misses: 0}
+	noVerdict     = bound{}
 )
 
 // The places in the manual that several rows have.

@@ -93,13 +93,6 @@ func (s situation) switchAnswers() (answers bool) {
 	return answers && s.hostCheck(s.addr) >= sec
 }
 
-func (s situation) missedBefore() (missed bool) {
-	if h := s.named(s.ledger.lock(s.lockOf(s.addr)).Record.Node); h != nil {
-		s.locked(func() { missed = s.net.everMissed(h.kernel) })
-	}
-	return missed
-}
-
 // The lock is transferred.
 
 func (s situation) preempted() bool {

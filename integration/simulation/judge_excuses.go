@@ -3,7 +3,6 @@ package simulation
 import (
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
@@ -81,11 +80,11 @@ func (j *judge) grantTransfer(addr netip.Addr, e *excuse) {
 	}
 }
 
-// slowed returns settings with the host check that some excuses leave.
+// slowed returns settings without a host check, if there is an excuse besides but.
 func slowed(s availability.Settings, by []*excuse, but *excuse) availability.Settings {
 	for _, e := range by {
 		if e != but {
-			s.HostCheck *= time.Duration(e.bound.misses)
+			s.HostCheck = 0
 		}
 	}
 	return s

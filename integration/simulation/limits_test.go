@@ -109,12 +109,6 @@ var showings = []showing{
 		time.Sleep(outlasts)
 	}},
 	{"no local check", 2, withFailover, ownerFailsBesideAnOutsider},
-	{"silent before", 2, nil, func(s script, owner *host) {
-		for range 5 {
-			s.suffers("frames filtered", s.owner(), 3*sec)
-			s.awaitQuiet()
-		}
-	}},
 }
 
 // TestLimits shows that the product really has some limits. If it has lost one, remove the excuse.

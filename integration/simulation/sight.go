@@ -41,11 +41,6 @@ func (n *network) missed(observer, k *kernel, within time.Duration) bool {
 	return s.dead || s.last > 0 && n.log.elapsed()-s.last <= within
 }
 
-// everMissed reports whether k ever seemed dead to anybody.
-func (n *network) everMissed(k *kernel) bool {
-	return slices.ContainsFunc(n.kernels, func(observer *kernel) bool { return n.sights[[2]*kernel{observer, k}].last > 0 })
-}
-
 func (n *network) seemsDead(observer, k *kernel) bool {
 	if n.segment.loss > 0 {
 		return true // anything may

@@ -25,10 +25,10 @@ var defaults = func() Settings {
 		panic(err)
 	}
 	v, check := cfg.VIPs[0], cfg.Checks[0]
+	pause := time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval
 	return Settings{
 		SessionTTL: cfg.Consul.SessionTTL, CheckTTL: cfg.Consul.CheckTTL, DeadMan: v.DeadMan, Members: 3, Proofs: 1, Announced: 1,
-		HostCheck: time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval,
-		Check:     CheckTime(check.Fall, check.Interval, check.Timeout),
+		HostCheck: pause, Pause: pause, Check: CheckTime(check.Fall, check.Interval, check.Timeout),
 	}
 }()
 
