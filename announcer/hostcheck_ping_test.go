@@ -262,6 +262,7 @@ func TestNextFollowUp(t *testing.T) {
 		"the same, capped":      {found{Intervals: 6}, hostSilence{asked: lately}, capped, byPing},
 		"capped, awaiting":      {found{Intervals: 7, Missed: 5}, hostSilence{asked: lately}, hostFacts{State: heard, capped: true, awaited: lately}, noFollowUp},
 		"inconclusive for long": {found{Intervals: 10}, hostSilence{asked: before}, known, byARP},
+		"rested, capped":        {found{Intervals: 3, Missed: 2}, hostSilence{asked: before}, capped, byPing},
 		"in vain":               {found{Intervals: 10, Missed: 5}, hostSilence{wasted: maxWasted, asked: lately}, known, noFollowUp},
 		"in vain, rested":       {found{Intervals: 10, Missed: 5}, hostSilence{wasted: maxWasted, asked: before}, known, byARP},
 		"drops pings":           {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, hostFacts{State: unheard, drops: true}, byARP},
