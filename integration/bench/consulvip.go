@@ -25,14 +25,14 @@ type consulVIP struct {
 
 func (c consulVIP) name() string {
 	switch c {
+	case fewMisses:
+		return "consul-vip 8 misses"
 	case quickCheck:
 		return "consul-vip 5ms"
 	case keeping, failingOver:
 		return "consul-vip " + c.onOutage
 	case overIPv6:
 		return "consul-vip IPv6"
-	case forIngress:
-		return "consul-vip 200ms"
 	case tutorial:
 		return "consul-vip tutorial"
 	case likeVRRP:

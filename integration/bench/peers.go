@@ -31,18 +31,18 @@ type peer interface {
 
 var (
 	standard    = consulVIP{}
+	fewMisses   = consulVIP{hostCheck: "misses = 8"}                   // the manual's line for hosts that never pause
 	quickCheck  = consulVIP{hostCheck: `interval = "5ms"  misses = 3`} // the shortest that the configuration allows
 	keeping     = consulVIP{onOutage: "keep"}
 	failingOver = consulVIP{onOutage: "failover"}
 	overIPv6    = consulVIP{ipv6: true}
-	forIngress  = consulVIP{check: ingressCheck}
-	tutorial    = consulVIP{check: ingressCheck, onOutage: "failover", reset: true} // examples/traefik.hcl
+	tutorial    = consulVIP{onOutage: "failover", reset: true} // examples/traefik.hcl
 	likeVRRP    = consulVIP{check: vrrpScript}
 
 	defaultVRRP = keepalived{advert: time.Second}
-	matchedVRRP = keepalived{advert: 60 * time.Millisecond} // notices a dead host as soon as standard does
+	matchedVRRP = keepalived{advert: 60 * time.Millisecond} // notices a dead host as soon as fewMisses does
 	fastestVRRP = keepalived{advert: 10 * time.Millisecond}
 )
 
 // peers are all of them, in the order of the tables.
-var peers = []peer{standard, quickCheck, keeping, failingOver, overIPv6, forIngress, tutorial, likeVRRP, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}
+var peers = []peer{standard, fewMisses, quickCheck, keeping, failingOver, overIPv6, tutorial, likeVRRP, defaultVRRP, matchedVRRP, fastestVRRP, consulLock{}}

@@ -41,9 +41,9 @@ func TestRewriteReadme(t *testing.T) {
 	}, tutorial: results{
 		{"consul-vip tutorial", lossInOutage}: gaps(11000),
 	}, service: results{
-		{"consul-vip", serviceCrash}:       gaps(1500),
-		{"consul-vip 200ms", serviceCrash}: gaps(500),
-		{"keepalived 1s", serviceCrash}:    gaps(1100),
+		{"consul-vip", serviceCrash}:          gaps(1500),
+		{"consul-vip failover", serviceCrash}: gaps(500),
+		{"keepalived 1s", serviceCrash}:       gaps(1100),
 	}})
 	file := filepath.Join(t.TempDir(), "README.md")
 	require.NoError(t, os.WriteFile(file, []byte("before\n\n| failure | consul-vip |\n| --- | --- |\n| old | 1 |\n\n| after |\n"), 0o644))

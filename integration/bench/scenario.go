@@ -101,7 +101,7 @@ var scenarios = []scenario{
 	{
 		// All cables of the owner are pulled, and its processes are killed.
 		name: powerLoss, watch: shortWatch, hostGone: true, cause: killHost,
-		lineups: []lineup{often(standard), often(quickCheck), often(failingOver), some(overIPv6), often(defaultVRRP, fastestVRRP), slow(consulLock{})},
+		lineups: []lineup{often(standard), often(fewMisses), often(quickCheck), often(failingOver), some(overIPv6), often(defaultVRRP, fastestVRRP), slow(consulLock{})},
 	},
 	{
 		// The cable of the address is pulled.

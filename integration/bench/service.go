@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
@@ -18,9 +19,7 @@ type serviceCheck struct {
 
 var (
 	// defaultCheck stands for a block without any timing. The interval only tells when the server must fail.
-	defaultCheck = serviceCheck{interval: time.Second}
-	// ingressCheck is what the manual advises for an ingress.
-	ingressCheck = serviceCheck{interval: 200 * time.Millisecond, timeout: 500 * time.Millisecond, rise: 3, fall: 3}
+	defaultCheck = serviceCheck{interval: config.DefaultHTTPInterval}
 	// vrrpScript has the defaults of keepalived's vrrp_script.
 	vrrpScript = serviceCheck{interval: time.Second, timeout: time.Second, rise: 1, fall: 1, script: true}
 )
@@ -32,7 +31,7 @@ type checkingPeer interface {
 }
 
 var (
-	servicePeers = []peer{standard, failingOver, forIngress, defaultVRRP, fastestVRRP, likeVRRP}
+	servicePeers = []peer{standard, failingOver, defaultVRRP, fastestVRRP, likeVRRP}
 
 	// serviceScenarios are the failures of the web server behind the address. Each peer runs alone, because the
 	// time of the failure depends on its checks.
@@ -97,8 +96,7 @@ func (f findings) serviceSection() string {
 
 const serviceText = `
 A figure is the time in which a client gets no page from nginx, in milliseconds. Most of it passes until
-[the check](../guides/services.md) fails. The first two columns have an ` + "`http`" + ` check with the defaults, and the third sets
-` + "`interval = \"200ms\"`, `timeout = \"500ms\"` and `fall = 3`. The last three run `curl` with the defaults of `vrrp_script`" + `:
-once a second, and one failure counts.
+[the check](../guides/services.md) fails. The first two columns have an ` + "`http`" + ` check with the defaults.
+` + "The last three run `curl` with the defaults of `vrrp_script`" + `: once a second, and one failure counts.
 
 `

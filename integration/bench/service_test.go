@@ -12,12 +12,13 @@ import (
 )
 
 func TestFailuresFallEvenlyBetweenChecks(t *testing.T) {
+	const interval = 200 * time.Millisecond
 	for _, sinceCheck := range []time.Duration{0, 70 * time.Millisecond, 390 * time.Millisecond} {
 		var phases []int64
 		for repetition := 5; repetition < 10; repetition++ {
-			wait := untilPhase(sinceCheck, ingressCheck.interval, repetition, 5)
+			wait := untilPhase(sinceCheck, interval, repetition, 5)
 			require.GreaterOrEqual(t, wait, time.Duration(0))
-			phases = append(phases, ((sinceCheck + wait) % ingressCheck.interval).Milliseconds())
+			phases = append(phases, ((sinceCheck + wait) % interval).Milliseconds())
 		}
 		require.Equal(t, []int64{20, 60, 100, 140, 180}, phases, "%s after a check", sinceCheck)
 	}

@@ -21,7 +21,7 @@ const outageText = `"keep" and "failover" are values of [` + "`on_outage`" + `](
 
 `
 
-const othersText = "\"5ms\" is a `host_check` with `interval = \"5ms\"` and `misses = 3`.\n\n"
+const othersText = "\"8 misses\" is a `host_check` with `misses = 8`, and \"5ms\" one with `interval = \"5ms\"` and `misses = 3`.\n\n"
 
 const reactionText = `
 After a foreign claim, consul-vip unbound the address in %s ms.
