@@ -24,18 +24,21 @@ type lineup struct {
 type lineupSetting struct {
 	ipv6, failover, dropsPings bool
 	noHostCheck                bool
-	misses                     int           // 0: the default
+	misses                     int           // 0: those of quickHostCheck
 	deadMan                    time.Duration // 0: the default
 	maxARPRate                 int
 	suppression                suppression
 }
 
-// inEachLineup runs a script in each family with and without failover, and where all stations drop pings.
+// lineupSettings are each family with and without failover, and a segment where all stations drop pings.
+var lineupSettings = map[string]lineupSetting{
+	"IPv4": {}, "IPv6": {ipv6: true}, "IPv4 failover": {failover: true}, "IPv6 failover": {ipv6: true, failover: true},
+	"no pings": {dropsPings: true},
+}
+
+// inEachLineup runs a script with each of the lineupSettings.
 func inEachLineup(t *testing.T, hosts int, test func(*testing.T, lineup)) {
-	for name, setting := range map[string]lineupSetting{
-		"IPv4": {}, "IPv6": {ipv6: true}, "IPv4 failover": {failover: true}, "IPv6 failover": {ipv6: true, failover: true},
-		"no pings": {dropsPings: true},
-	} {
+	for name, setting := range lineupSettings {
 		t.Run(name, func(t *testing.T) { setting.run(t, hosts, test) })
 	}
 }
@@ -50,7 +53,7 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 			cfg.VIPs[0].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
 		}
 		cfg.VIPs[0].DeadMan = cmp.Or(o.deadMan, cfg.VIPs[0].DeadMan)
-		cfg.VIPs[0].HostCheck.Misses = cmp.Or(o.misses, cfg.VIPs[0].HostCheck.Misses)
+		cfg.VIPs[0].HostCheck.Misses = cmp.Or(o.misses, quickHostCheck.Misses)
 		if o.noHostCheck {
 			cfg.VIPs[0].HostCheck.Misses = 0
 		}

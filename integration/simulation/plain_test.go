@@ -9,7 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// plainConfig has some IPv4 addresses with the default behavior and short times.
+// plainConfig has some IPv4 addresses with the default behavior, short times and the quick host check.
 func plainConfig(addrs int) config.Config {
 	cfg := config.Config{LogLevel: hclog.Info, Consul: config.Consul{
 		Prefix: config.DefaultPrefix, Service: config.DefaultService, SessionTTL: 10 * sec, CheckTTL: 3 * sec,
