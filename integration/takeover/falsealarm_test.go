@@ -38,12 +38,12 @@ var disturbances = []disturbance{
 		}
 		s.Pass(d)
 	}},
-	{"standbys stopped for 300 ms", func(s *scene.Scene, d time.Duration, _ *lab.Process, standbys []*lab.Process) {
-		again(s, d, time.Second, func() {
+	{"standbys stopped for 1 s", func(s *scene.Scene, d time.Duration, _ *lab.Process, standbys []*lab.Process) {
+		again(s, d, 2*time.Second, func() {
 			for _, p := range standbys {
 				s.Faults.Freeze(p)
 			}
-			s.Pass(300 * time.Millisecond)
+			s.Pass(time.Second) // longer than the host check
 			for _, p := range standbys {
 				s.Signal(p, syscall.SIGCONT)
 			}
@@ -70,9 +70,9 @@ var disturbances = []disturbance{
 			s.Pass(2 * time.Second)
 		})
 	}},
-	{"owner's host stopped for 150 ms", func(s *scene.Scene, d time.Duration, owner *lab.Process, _ []*lab.Process) {
+	{"owner's host stopped for 600 ms", func(s *scene.Scene, d time.Duration, owner *lab.Process, _ []*lab.Process) {
 		// Not every second: the client repeats its ARP requests at that interval, and each would meet a stopped host.
-		again(s, d, 1300*time.Millisecond, func() { stall(s, owner.Host, 150*time.Millisecond) })
+		again(s, d, 1300*time.Millisecond, func() { stall(s, owner.Host, 600*time.Millisecond) })
 	}},
 }
 
@@ -85,7 +85,7 @@ func TestNoFalseAlarm(t *testing.T) {
 			s := scene.NewWithClients(t)
 			procs := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Env: hostCheckVariables()})
 			ownership := s.Ownership(procs[0])
-			s.Pass(time.Second) // the host check has heard the owner often enough
+			s.OwnerHeard()
 			disturbed.last(s, d, procs[0], procs[1:])
 			s.Pass(scene.Calm)
 			s.Running(procs...)
@@ -121,7 +121,7 @@ func again(s *scene.Scene, d, every time.Duration, do func()) {
 // stall stops the owner's host for a time that is shorter than the host check's, unless the test itself is late.
 func stall(s *scene.Scene, h *lab.Host, d time.Duration) {
 	s.T.Helper()
-	const lastQuestion = 175 * time.Millisecond // in the middle of the fourth interval; a host that misses it is dead
+	const lastQuestion = 775 * time.Millisecond // a host that misses it is dead
 	began := time.Now()
 	s.NoError(h.Stall())
 	s.Pass(d)

@@ -103,7 +103,7 @@ func TestHostDeathManyAddresses(t *testing.T) {
 // That happens once: the host that comes back neither exits nor takes it back.
 func TestHostStalled(t *testing.T) {
 	inLayoutsAndFamilies(t, func(t *testing.T, s *scene.Scene) {
-		procs := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan}, s.Ranked(false)...)
+		procs := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan, VIP: scene.QuickHostCheck}, s.Ranked(false)...)
 		p := procs[0]
 		s.UseServerBut(p.Host)
 		s.OwnerHeard()

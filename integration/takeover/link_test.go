@@ -37,13 +37,13 @@ func TestCarrierLost(t *testing.T) {
 }
 
 // TestCarrierLostTaken takes out the cable of the address alone: Consul is behind another
-// one. Another host finds out, and has the address before the owner hands it over. The
+// one. Another host with a quick check finds out, and has the address before the owner hands it over. The
 // address does not return with the cable.
 func TestCarrierLostTaken(t *testing.T) {
 	const handsOverAfter = 500 * time.Millisecond
 	scene.Tries(t, func(t *testing.T) {
 		s := scene.NewWithClients(t)
-		procs := s.StartAll(scene.Config{})
+		procs := s.StartAll(scene.Config{VIP: scene.QuickHostCheck})
 		h1 := procs[0].Host
 		s.OwnerHeard()
 		unplugged := time.Now()

@@ -1,0 +1,63 @@
+package services
+
+import (
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// A slowSite is a web server whose answers take as long as the test says.
+type slowSite struct {
+	http.Server
+	delay atomic.Int64 // a time.Duration
+}
+
+func startSlowSite(s *scene.Scene, h *lab.Host) *slowSite {
+	s.T.Helper()
+	listener, err := h.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", scene.WebPort))
+	s.NoError(err)
+	site := &slowSite{}
+	site.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Duration(site.delay.Load())) })
+	go func() { _ = site.Serve(listener) }() // until Close
+	s.T.Cleanup(func() { s.NoError(site.Close()) })
+	return site
+}
+
+// TestBareHTTPCheck has a check without timings bear a busy site, and notice its crash within a second.
+func TestBareHTTPCheck(t *testing.T) {
+	const (
+		busy, crashWithin = 750 * time.Millisecond, time.Second
+		notFit            = "a service is not fit"
+	)
+	scene.Tries(t, func(t *testing.T) {
+		s := scene.New(t)
+		h1 := s.Servers[0]
+		site := startSlowSite(s, h1)
+		for _, h := range s.Servers[1:] {
+			startSlowSite(s, h)
+		}
+		startServices(s, fmt.Sprintf(`check "web" { http = "http://127.0.0.1:%d/" }`, scene.WebPort), scene.RequireWeb)
+		owner := s.InstanceOn(h1)
+
+		site.delay.Store(int64(busy))
+		s.Pass(6 * busy)
+		site.delay.Store(0)
+		s.Pass(busy)
+		for _, verdict := range scene.Logged(owner, notFit) {
+			s.Missed("the answer of the busy site", verdict.Time().Add(-busy), verdict.Time())
+		}
+		s.Owns(h1)
+
+		crashed := time.Now()
+		s.NoError(site.Close())
+		s.Traffic.Seen(h1, s.TakenOver(h1))
+		noticed := scene.Logged(owner, notFit)[0].Time()
+		t.Logf("unfit %v after the crash", noticed.Sub(crashed))
+		s.Less(scene.Ran(crashed, noticed), crashWithin, "time until the check fails")
+	})
+}
