@@ -42,7 +42,7 @@ consul {
   # agent: its own failure is one of the things that move an address.
   address = null
 
-  # A file with the ACL token; host-policy.hcl lists the permissions that the token
+  # A file with the ACL token; "consul-vip policy" prints the rules that the token
   # needs. The agent reads the file for every request, so a new token needs no
   # restart. Unset: CONSUL_HTTP_TOKEN_FILE, else CONSUL_HTTP_TOKEN. Do not write the
   # token itself into this file.
