@@ -120,7 +120,7 @@ func (rs scaleResults) restPart() string {
 }
 
 const restText = `The figures are of the host that needs most, and the CPU is in percent of one core. keepalived's rows show what Consul
-needs alone. With adverts every 60 ms, keepalived notices a dead host in 0.2 s. With 8 misses consul-vip does too, and needs no more than here.
+needs alone. With adverts every 60 ms, keepalived notices a dead host as soon as consul-vip does with 8 misses.
 
 `
 

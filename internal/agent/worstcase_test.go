@@ -29,7 +29,7 @@ func TestWorstCasesOfAStrictTakeover(t *testing.T) {
 		})
 		return found
 	}
-	probe, strict := takenOver(""), takenOver(`takeover = "strict"`)
+	probe, strict := takenOver("host_check { misses = 0 }"), takenOver(`takeover = "strict"`) // which has no host check either
 	require.Len(t, strict, len(probe))
 	for i, within := range probe {
 		if within == nil {

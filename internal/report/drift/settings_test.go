@@ -15,8 +15,8 @@ import (
 
 // eachBlock has a block of each kind, with settings under which all keys have an effect.
 const eachBlock = `data_dir = "/var/lib/vip"; node_name = "h1"; http { address = "127.0.0.1:9555" }
-check "web" {; http = "http://localhost"; header = { b = "2", a = "1" }; }
-check "db" { command = ["psql", "-c", "select 1"] }
+check "web" {; http = "http://localhost"; header = { b = "2", a = "1" }; interval = "1s"; timeout = "500ms"; }
+check "db" {; command = ["psql", "-c", "select 1"]; timeout = "500ms"; }
 hook "x" {; on = ["acquired", "released"]; command = ["echo", "a b"]; vips = ["10.0.0.1"]; }
 vip "10.0.0.1" {; require = ["web", "db"]; preempt = true; on_outage = "keep"; host_check { witnesses = ["10.0.0.254"] }; }
 pool "p" {; addresses = ["10.1.0.1-10.1.0.9"]; on_outage = "keep"; }`

@@ -46,7 +46,7 @@ func TestJudge(t *testing.T) {
 		"bounds add up":                     {[]step{{sec, Handover}, {2 * sec, Handover}, {3200 * time.Millisecond, down}}, ""},
 		"beyond the sum":                    {[]step{{sec, Handover}, {2 * sec, Handover}, {4 * sec, down}}, "whose bound is 1.3s"},
 		"a bound that is over adds nothing": {[]step{{sec, DeadProcess}, {20 * sec, Handover}, {22 * sec, down}}, "whose bound is 1.15s"},
-		"beyond the ceiling":                {[]step{{0, NoConsul}, {0, NoConsul}, {70 * sec, down}}, "whose bound is 1m9.2s"},
+		"beyond the ceiling":                {[]step{{0, NoConsul}, {0, NoConsul}, {71 * sec, down}}, "whose bound is 1m10.3s"},
 		"two moves for one cause":           {[]step{{sec, DeadProcess}, {2 * sec, "move"}, {3 * sec, "move"}}, "more often than its causes explain"},
 		"two moves for two causes":          {[]step{{sec, DeadProcess}, {sec, Handover}, {2 * sec, "move"}, {3 * sec, "move"}}, ""},
 		"an unused move lapses":             {[]step{{sec, Handover}, {20 * sec, Handover}, {21 * sec, "move"}, {21 * sec, "move"}}, "more often"},
