@@ -80,13 +80,7 @@ func TestPool(t *testing.T) {
 	s.Greater(time.Since(began), linger)
 	s.Equal(greedy, s.CLI.Status(h1).Text("service"))
 	s.Await(s.Addresses.NotOn(h2))
-	s.Await(scene.Expect("status to list "+s.VIPs[1].String()+" only as given back", func() error {
-		r := s.CLI.Run(h1, "status")
-		if table, rest, _ := strings.Cut(r.Stdout, "\nDOWN "); r.Code != 0 || strings.Contains(table, s.VIPs[1].String()) || !strings.Contains(rest, s.VIPs[1].String()) {
-			return fmt.Errorf("%+v", r)
-		}
-		return nil
-	}))
+	s.Await(givenBack(s, h1, s.VIPs[1]))
 	s.Len(scene.Logged(p3, "ignoring a tag"), 6)
 	s.Running(p1, p2, p3)
 }
