@@ -154,7 +154,7 @@ func TestDrainOfAnUnknownNode(t *testing.T) {
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	management := "CONSUL_HTTP_TOKEN=" + scene.ManagementToken
 	s.StartFrom(h1, s.Configure(h1, s.HCL(scene.Config{})), management)
-	s.Await(s.Store.MemberOn(h1))
+	s.Await(s.OwnedBy(h1))
 	named := s.StartFrom(h3, s.Configure(h3, "node_name = \"web\"\n"+s.HCL(scene.Config{})), management)
 	s.Await(scene.Expect("web to be a member", func() error {
 		if pair, err := s.Store.Read(".members/web"); pair == nil {
