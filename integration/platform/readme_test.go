@@ -25,7 +25,9 @@ func TestQuickStart(t *testing.T) {
 	r.startsNomad(rawExec)
 	r.nomadIsReady(first)
 
-	r.runs("chmod 700", r.systems...)
+	for _, b := range r.systems { // a prerequisite
+		r.does(b, "chmod 700 /opt/nomad/data")
+	}
 	r.NotContains(r.does(first, "exec 2>&1\n"+r.page.next("echo 'vip")), "Warning")
 	r.shows(r.page.transcript("consul-vip status"), first)
 	r.allContend()
