@@ -47,8 +47,7 @@ func isRunning(proc fs.FS, pid, comm string) bool {
 // notFound explains why no process was found. It may run where the agent cannot see it.
 func notFound(proc fs.FS, name string) error {
 	if _, err := fs.ReadFile(proc, "1/stat"); err != nil {
-		return fmt.Errorf("no process %s is visible: /proc hides other users' processes from the agent. "+
-			"Under systemd, set ProtectProc=default, as see-processes.conf does", name)
+		return fmt.Errorf("no process %s is visible: /proc hides other users' processes from the agent", name)
 	}
 	if namespace, err := fs.ReadLink(proc, "self/ns/pid"); err == nil && namespace != hostPIDNamespace {
 		return fmt.Errorf("no process %s runs in the agent's container. "+

@@ -46,7 +46,7 @@ func TestProcessNotFound(t *testing.T) {
 	const systemd = "1 (systemd) S 0"
 	for want, files := range map[string]fs.FS{
 		"^no process haproxy runs$":          proc(hostPIDNamespace, systemd, "2 (haproxy2) S 1", "3 (haproxy) S) S 1", "4 (haproxy) Z 1"),
-		"hides other users.*ProtectProc":     proc(hostPIDNamespace, "7 (consul-vip) S 1"),
+		"hides other users' processes":       proc(hostPIDNamespace, "7 (consul-vip) S 1"),
 		"in the agent's container.*pid=host": proc("pid:[4026532201]", "1 (consul-vip) S 0"),
 	} {
 		assert.Regexp(t, want, processChecker(files, "haproxy")(t.Context()))
