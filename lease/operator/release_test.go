@@ -30,6 +30,20 @@ func TestReleaseWithoutAFitSuccessor(t *testing.T) {
 	})
 }
 
+func TestReleaseToAWarning(t *testing.T) {
+	operated(t, func(ctx context.Context, o *Operator, f cluster) {
+		f.join("h1")
+		f.hold("h1")
+		f.Begin("of-h2", "consul-vip")
+		m := state.Member{Node: "h2", VIPs: map[string]int{vip: 100}}
+		m.MarkWarning(vip, "up is warning")
+		f.Put("p/.members/h2", string(m.Encode()), "of-h2")
+		_, err := o.Release(ctx, vip)
+		require.ErrorContains(t, err, "would return at once; members: h1 (owner), h2 (warning)")
+		assert.Nil(t, f.Get("p/"+vip+"/release"))
+	})
+}
+
 // TestReleaseIsWithdrawn asks an owner that does not answer.
 func TestReleaseIsWithdrawn(t *testing.T) {
 	operated(t, func(ctx context.Context, o *Operator, f cluster) {

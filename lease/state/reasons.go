@@ -7,12 +7,12 @@ import (
 
 // reasons indexes the members' reasons by node and by lock. The member keys list locks by reason,
 // and searching a list of the maximum size for each lock would take minutes.
-type reasons struct{ ineligible, unfit, failing map[string]map[string]string }
+type reasons struct{ ineligible, unfit, warning, failing map[string]map[string]string }
 
 func newReasons(members map[string]Member) reasons {
-	r := reasons{map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}}
+	r := reasons{map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}}
 	for node, m := range members {
-		r.ineligible[node], r.unfit[node], r.failing[node] = byLock(m.Ineligible), byLock(m.Unfit), byLock(m.Failing)
+		r.ineligible[node], r.unfit[node], r.warning[node], r.failing[node] = byLock(m.Ineligible), byLock(m.Unfit), byLock(m.Warning), byLock(m.Failing)
 	}
 	return r
 }
