@@ -21,7 +21,8 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-const planted = "hunter2"
+// planted is in the configuration, and printed is in the output of programs and of checks in Consul.
+const planted, printed = "hunter2", "swordfish"
 
 // badAnswers are the answers of a faulty service, by path. ECHO stands for the secrets of the request.
 var badAnswers = map[string]struct{ text, reason string }{
@@ -64,7 +65,7 @@ type failure struct{ lines, reason string }
 
 // failingCommands are bodies of checks and of hooks.
 var failingCommands = []failure{
-	{`command = ["sh", "-c", "echo no disk; exit 3", "` + planted + `"]`, "no disk"},
+	{`command = ["sh", "-c", "set -x; test $0 = ` + printed + ` || exit 3", "x", "` + planted + `"]`, "exit status 3 (the agent's log has the output)"},
 	{`command = ["sh", "-c", "kill -9 $$", "` + planted + `"]`, "signal: killed"},
 	{`command = ["sh", "-c", "sleep 100", "` + planted + `"]`, " time"},
 	{`command = ["/no/such/program", "` + planted + `"]`, "no such file"},
@@ -85,13 +86,20 @@ func failingRequests(s *scene.Scene, h *lab.Host) []failure {
 		Name: service, Check: &api.AgentServiceCheck{HTTP: url("http", plain+"/closed"), Interval: "1s"},
 	}))
 	s.T.Cleanup(func() { s.NoError(consul.ServiceDeregister(service)) })
+	script := func(status string) failure { // as Nomad reports the result of a script
+		id := s.Services.Register(h, status, status)
+		s.NoError(consul.UpdateTTL(id, printed, status))
+		return failure{fmt.Sprintf("service = %q", id), "is " + status + " (the agent's log has the output)"}
+	}
 	all := []failure{
+		script(api.HealthWarning),
+		script(api.HealthCritical),
 		{get(url("http", plain+"/hang"), planted), "timed out"},
 		{get(url("http", "127.0.0.1:1"), planted), "connection refused"},
 		{get(url("http", plain), planted+"\n"), "invalid header"},
 		{get(url("https", plain), planted), "HTTP response to HTTPS"},
 		{get(url("https", secure), planted), "certificate"},
-		{fmt.Sprintf("service = %q", service), plain + "/closed"},
+		{fmt.Sprintf("service = %q", service), "is critical (the agent's log has the output)"},
 	}
 	for path, answer := range badAnswers {
 		all = append(all, failure{get(url("http", plain+"/"+path), planted), answer.reason})
@@ -100,7 +108,7 @@ func failingRequests(s *scene.Scene, h *lab.Host) []failure {
 }
 
 // TestSecretsStayOnTheHost plants a secret in each place of checks and hooks, makes them fail in each way, and searches
-// all that the agent and the commands write.
+// all that the agent and the commands write. Only the log and doctor have the output of what has failed.
 func TestSecretsStayOnTheHost(t *testing.T) {
 	t.Parallel()
 	s, dir := scene.New(t), t.TempDir()
@@ -138,6 +146,9 @@ func TestSecretsStayOnTheHost(t *testing.T) {
 	s.Await(s.OwnedBy(h))
 	outputs := outputsOf(s, h)
 	s.NotContains(outputs["/"], s.Store.Session()[:9], "the session's ID on the page")
+	for _, failed := range []string{"is warning; its output: ", "is critical; its output: ", "hook h0: exit status 3; its output: + test x = "} {
+		s.Contains(outputs["doctor"], failed+printed)
+	}
 	s.Await(scene.Expect("the saved state", func() error {
 		saved, err := os.ReadFile(filepath.Join(dir, "state.json"))
 		outputs["the saved state"] = string(saved)
@@ -148,6 +159,12 @@ func TestSecretsStayOnTheHost(t *testing.T) {
 	for name, text := range outputs {
 		s.NotEmpty(text, name)
 		s.NotContains(text, planted, name)
+		switch name {
+		case "the log", "doctor", "doctor's own checks":
+			s.Contains(text, "test x = "+printed, name)
+		default:
+			s.NotContains(text, printed, name)
+		}
 		s.NotContains(text, base64.StdEncoding.EncodeToString([]byte("user:"+planted)), name)
 	}
 }
@@ -161,7 +178,7 @@ func outputsOf(s *scene.Scene, h *lab.Host) map[string]string {
 			outputs[line] = r.Stdout + r.Stderr
 		}
 	}
-	for _, path := range []string{"/", "/v1/status", "/metrics", "/readyz"} {
+	for _, path := range []string{"/", "/v1/status", "/v1/outputs", "/metrics", "/readyz"} {
 		_, outputs[path] = s.HTTP.Ask(h, path)
 	}
 	for _, prefix := range []string{s.Name + "/", s.Name + ".history/"} {

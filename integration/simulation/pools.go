@@ -77,8 +77,8 @@ func splitRequired(v config.VIP) (ofService, ofPool []string) {
 }
 
 // registered returns the services of the host that have a tag, and their critical checks. Call it with the mutex held.
-func (h *host) registered() (all map[string]consul.LocalService, critical map[string]consul.CriticalCheck) {
-	all, critical = map[string]consul.LocalService{}, map[string]consul.CriticalCheck{}
+func (h *host) registered() (all map[string]consul.LocalService, critical map[string]consul.FailingCheck) {
+	all, critical = map[string]consul.LocalService{}, map[string]consul.FailingCheck{}
 	add := func(name string, v config.VIP) {
 		all[name] = consul.LocalService{ID: name, Name: name, Tags: append(all[name].Tags, discovery.AddressTag+v.Addr().String())}
 	}
@@ -93,7 +93,7 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 		add(v.Service, v)
 		v.Require, _ = splitRequired(v)
 		if !h.isFit(v) {
-			critical[v.Service] = consul.CriticalCheck{ServiceID: v.Service, Type: "http", Output: output, Interval: serviceCheckInterval.String()}
+			critical[v.Service] = consul.FailingCheck{ServiceID: v.Service, Type: "http", Output: output, Interval: serviceCheckInterval.String()}
 		}
 	}
 	for _, v := range h.original.VIPs {
@@ -109,7 +109,7 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 const agentTimeout = 2 * sec
 
 // list reads the host's services as its agent shows them to the token.
-func (s services) list(ctx context.Context) (map[string]consul.LocalService, map[string]consul.CriticalCheck, error) {
+func (s services) list(ctx context.Context) (map[string]consul.LocalService, map[string]consul.FailingCheck, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	if _, err := s.ServiceInstances(ctx, ""); err != nil {
@@ -131,8 +131,8 @@ func (s services) LocalServices(ctx context.Context) (map[string]consul.LocalSer
 	return all, err
 }
 
-// CriticalChecks implements discovery.Agent.
-func (s services) CriticalChecks(ctx context.Context) (map[string]consul.CriticalCheck, error) {
+// FailingChecks implements discovery.Agent.
+func (s services) FailingChecks(ctx context.Context) (map[string]consul.FailingCheck, error) {
 	_, critical, err := s.list(ctx)
 	return critical, err
 }

@@ -15,7 +15,9 @@ func (c *Client) ServiceHealth(ctx context.Context, service string) (reason stri
 		return NotRegistered, nil
 	}
 	for _, i := range instances {
-		reason = cmp.Or(reason, i.Reason)
+		if !i.Warning {
+			reason = cmp.Or(reason, i.Reason)
+		}
 	}
 	return reason, err
 }

@@ -21,10 +21,11 @@ import (
 type fakeAgent struct {
 	mu       sync.Mutex // guards all following fields
 	services map[string]consul.LocalService
-	critical map[string]consul.CriticalCheck
+	critical map[string]consul.FailingCheck
 	down     error
 	denied   bool // the token may read no service
 	asked    int  // for an ID
+	listed   int  // the instances of a service
 	last     Poll
 }
 
@@ -41,10 +42,23 @@ func (a *fakeAgent) LocalServices(context.Context) (map[string]consul.LocalServi
 	return listed, a.down
 }
 
-func (a *fakeAgent) CriticalChecks(context.Context) (map[string]consul.CriticalCheck, error) {
+func (a *fakeAgent) FailingChecks(context.Context) (map[string]consul.FailingCheck, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.critical), a.down
+}
+
+// ServiceInstances gives each instance a check, except the one with the ID "bare".
+func (a *fakeAgent) ServiceInstances(_ context.Context, name string) (found []consul.ServiceInstance, _ error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.listed++
+	for id, s := range a.services {
+		if s.Name == name {
+			found = append(found, consul.ServiceInstance{ID: id, Checked: id != "bare"})
+		}
+	}
+	return found, a.down
 }
 
 func (a *fakeAgent) Registered(_ context.Context, id string) (bool, error) {
@@ -90,7 +104,7 @@ func nothing() {}
 // watching runs a test with an agent on which web is known to be healthy.
 func watching(t *testing.T, test func(t *testing.T, a *fakeAgent)) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &fakeAgent{services: map[string]consul.LocalService{}, critical: map[string]consul.CriticalCheck{}}
+		a := &fakeAgent{services: map[string]consul.LocalService{}, critical: map[string]consul.FailingCheck{}}
 		a.register("web", "", "http", tag)
 		a.register("web-sidecar-proxy", api.ServiceKindConnectProxy, "http", tag)
 		a.register("db", "", "consul-vip")
@@ -104,16 +118,51 @@ func watching(t *testing.T, test func(t *testing.T, a *fakeAgent)) {
 
 func TestHealthAndLeaving(t *testing.T) {
 	watching(t, func(t *testing.T, a *fakeAgent) {
-		for _, c := range []consul.CriticalCheck{{ServiceID: "web", Type: "http", Output: "500"}, {ServiceID: "web", Type: "ttl"}, {Type: "maintenance"}} {
+		for _, c := range []consul.FailingCheck{{ServiceID: "web", Type: "http", Output: "500"}, {ServiceID: "web", Type: "ttl"}, {Type: "maintenance"}} {
 			assert.Equal(t, unhealthy, a.after(time.Second, func() { a.critical["c"] = c }), "%+v", c)
-			assert.Equal(t, healthy, a.after(time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "db"} }))
+			assert.Equal(t, healthy, a.after(time.Second, func() { a.critical["c"] = consul.FailingCheck{ServiceID: "db"} }))
 		}
 		assert.Equal(t, none, a.after(time.Second, func() { a.register("web", "") }), "without the tag")
 		assert.Equal(t, map[string]Health{"web": Unchecked}, a.after(time.Second, func() {
 			a.register("web", "", tag)
-			a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http"}
+			a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "http"}
 		}), "before the first result")
 		assert.Equal(t, none, a.after(time.Second+reloadGrace, func() { delete(a.services, "web") }))
+	})
+}
+
+func TestWarning(t *testing.T) {
+	poll := pollInterval + 3*pollPerService
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		warns := func(d time.Duration, change func()) bool {
+			assert.Equal(t, healthy, a.after(d, change))
+			return a.last.Instances[0].Warning
+		}
+		set := func(c consul.FailingCheck) func() { return func() { a.critical["c"] = c } }
+		warn := set(consul.FailingCheck{ServiceID: "web", Name: "up", Status: api.HealthWarning})
+		assert.False(t, warns(poll, set(consul.FailingCheck{Status: api.HealthWarning})), "of the node")
+		assert.True(t, warns(poll, warn))
+		assert.Equal(t, `check "up" is warning`, a.last.Instances[0].Detail)
+		assert.True(t, warns(poll, func() { clear(a.critical) }), "a reload loads the checks last")
+		assert.True(t, warns(time.Second, warn))
+		assert.True(t, warns(time.Hour, func() { a.down = errDown }))
+		a.after(0, set(consul.FailingCheck{ServiceID: "web", Type: "script"}))
+		assert.True(t, warns(10*time.Second, func() { a.down = nil }), "until the agent has checked it again")
+		assert.False(t, warns(time.Second, func() { clear(a.critical) }))
+	})
+}
+
+func TestWhichInstancesHaveACheck(t *testing.T) {
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		a.after(time.Minute, func() {
+			a.services["bare"] = consul.LocalService{ID: "bare", Name: "web", Port: 9100, Tags: []string{tag}}
+		})
+		assert.Zero(t, a.listed, "while all pass")
+		a.after(time.Second, func() { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Output: "500"} })
+		web, bare := a.last.Instances[0], a.last.Instances[1]
+		assert.True(t, web.Checked)
+		assert.False(t, bare.Checked)
+		assert.Equal(t, 9100, bare.Port)
 	})
 }
 
@@ -125,8 +174,8 @@ func TestRestartOfTheAgentRemovesNothing(t *testing.T) {
 			a.after(0, func() { a.down = nil })
 		}
 		restart()
-		assert.Equal(t, healthy, a.after(25*time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "script"} }))
-		assert.Equal(t, unhealthy, a.after(time.Second, func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Output: "no disk"} }))
+		assert.Equal(t, healthy, a.after(25*time.Second, func() { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "script"} }))
+		assert.Equal(t, unhealthy, a.after(time.Second, func() { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Output: "no disk"} }))
 		assert.Equal(t, healthy, a.after(time.Second, func() { clear(a.critical) }))
 
 		restart()
@@ -155,7 +204,7 @@ func TestACheckWithoutOutputCountsWhenItsRunIsDue(t *testing.T) {
 	for interval, due := range map[string]time.Duration{"10s": 12 * time.Second, "5m0s": 302 * time.Second, "": 30 * time.Second} {
 		watching(t, func(t *testing.T, a *fakeAgent) {
 			assert.Equal(t, healthy, a.after(due, func() {
-				a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http", Name: "up", Interval: interval}
+				a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "http", Name: "up", Interval: interval}
 			}))
 			assert.Equal(t, unhealthy, a.after(1100*time.Millisecond, nothing), interval)
 			assert.Equal(t, `check "up" is critical`, a.last.Instances[0].Detail)
@@ -168,7 +217,7 @@ func TestANewInstanceIsUncheckedUntilItsRunIsDue(t *testing.T) {
 		watching(t, func(t *testing.T, a *fakeAgent) {
 			assert.Equal(t, Unchecked, a.after(11*time.Second, func() {
 				a.register("new", "", tag)
-				a.critical["c"] = consul.CriticalCheck{ServiceID: "new", Type: kind, Interval: "10s"}
+				a.critical["c"] = consul.FailingCheck{ServiceID: "new", Type: kind, Interval: "10s"}
 			})["new"], kind)
 			assert.Equal(t, Unhealthy, a.after(3*time.Second, nothing)["new"], kind)
 		})
@@ -184,7 +233,7 @@ func TestReloadOfTheAgentChangesNothing(t *testing.T) {
 		assert.Equal(t, healthy, a.after(poll, func() { a.services = services }))
 	})
 	watching(t, func(t *testing.T, a *fakeAgent) {
-		fail := func() { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "http", Output: "500"} }
+		fail := func() { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "http", Output: "500"} }
 		assert.Equal(t, unhealthy, a.after(poll, fail))
 		assert.Equal(t, unhealthy, a.after(poll, func() { clear(a.critical) }), "its checks are loaded last")
 		assert.Equal(t, unhealthy, a.after(poll, fail))
@@ -198,7 +247,7 @@ func TestIntermittentErrorsDoNotProlongTheGracePeriod(t *testing.T) {
 		rounds int // of 9 s
 		want   map[string]Health
 	}{
-		"a script fails":       {errDown, func(a *fakeAgent) { a.critical["c"] = consul.CriticalCheck{ServiceID: "web", Type: "script"} }, 4, unhealthy},
+		"a script fails":       {errDown, func(a *fakeAgent) { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "script"} }, 4, unhealthy},
 		"it leaves":            {errDown, func(a *fakeAgent) { clear(a.services) }, 4, none},
 		"a refusal is no stop": {api.StatusError{Code: http.StatusTooManyRequests}, func(a *fakeAgent) { clear(a.services) }, 1, none},
 	} {

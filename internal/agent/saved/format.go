@@ -54,15 +54,18 @@ type key struct {
 }
 
 type result struct {
-	Fit    bool   `json:"fit"`
-	Reason string `json:"reason,omitempty"`
+	Fit     bool   `json:"fit"`
+	Warning bool   `json:"warning,omitempty"`
+	Reason  string `json:"reason,omitempty"`
 }
 
 // service is an instance that asks for addresses of a pool.
 type service struct {
-	ID   string   `json:"id"`
-	Name string   `json:"name"`
-	Tags []string `json:"tags"`
+	ID      string   `json:"id"`
+	Name    string   `json:"name"`
+	Tags    []string `json:"tags"`
+	Port    int      `json:"port,omitempty"`
+	Checked bool     `json:"checked,omitempty"`
 	result
 }
 
@@ -74,10 +77,10 @@ func (s *State) encode() ([]byte, error) {
 		Restarted: s.Restarted.UTC(), Definitions: s.Definitions,
 	}
 	for name, c := range s.Checks {
-		f.Checks[name] = result{c.Fit, c.Reason}
+		f.Checks[name] = result{c.Fit, c.Warning, c.Reason}
 	}
 	for _, i := range s.Instances {
-		f.Services = append(f.Services, service{i.ID, i.Service, i.Tags, result{i.Health == discovery.Healthy, i.Detail}})
+		f.Services = append(f.Services, service{i.ID, i.Service, i.Tags, i.Port, i.Checked, result{i.Health == discovery.Healthy, i.Warning, i.Detail}})
 	}
 	return json.Marshal(f)
 }
@@ -127,10 +130,10 @@ func decode(data []byte) (*State, error) {
 		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted, learned: cmp.Or(f.Learned, f.Written),
 	}
 	for name, r := range f.Checks {
-		s.Checks[name] = health.State{Known: true, Fit: r.Fit, Reason: printable.Line(r.Reason)}
+		s.Checks[name] = health.State{Known: true, Fit: r.Fit, Warning: r.Warning, Reason: printable.Line(r.Reason)}
 	}
 	for _, v := range f.Services {
-		i := discovery.Instance{ID: v.ID, Service: v.Name, Tags: v.Tags, Detail: printable.Line(v.Reason)}
+		i := discovery.Instance{ID: v.ID, Service: v.Name, Tags: v.Tags, Port: v.Port, Checked: v.Checked, Warning: v.Warning, Detail: printable.Line(v.Reason)}
 		if v.Fit {
 			i.Health = discovery.Healthy
 		}

@@ -30,14 +30,18 @@ func (a *scriptedAgent) ServiceInstances(context.Context, string) ([]consul.Serv
 	return a.Load().(instances), nil
 }
 
+func checked(id, reason string) consul.ServiceInstance {
+	return consul.ServiceInstance{ID: id, Checks: 1, Checked: true, Reason: reason}
+}
+
 func TestInstancesOfAService(t *testing.T) {
 	type step struct {
 		answer instances
 		lasts  time.Duration
 	}
 	var (
-		old, oldDead   = consul.ServiceInstance{ID: "old", Checks: 1}, consul.ServiceInstance{ID: "old", Checks: 1, Reason: "old is dead"}
-		canary, broken = consul.ServiceInstance{ID: "new", Checks: 1}, consul.ServiceInstance{ID: "new", Checks: 1, Reason: "new is dead"}
+		old, oldDead   = checked("old", ""), checked("old", "old is dead")
+		canary, broken = checked("new", ""), checked("new", "new is dead")
 		bareOld, bare  = consul.ServiceInstance{ID: "old"}, consul.ServiceInstance{ID: "new"}
 	)
 	const moment, long = 300 * time.Millisecond, 5 * time.Second
@@ -45,15 +49,17 @@ func TestInstancesOfAService(t *testing.T) {
 		steps []step
 		want  []string // the reasons reported after the first; empty for fit
 	}{
-		"a reload":                       {[]step{{instances{old}, long}, {nil, moment}, {instances{old}, long}, {nil, moment}, {instances{old}, long}}, []string{""}},
-		"a reload with a dead instance":  {[]step{{instances{oldDead}, long}, {instances{bareOld}, moment}, {instances{oldDead}, long}}, []string{"old is dead"}},
-		"a reload beside a canary":       {[]step{{instances{old, broken}, long}, {instances{broken}, moment}, {instances{old, broken}, long}}, []string{""}},
-		"it is deregistered":             {[]step{{instances{old}, long}, {nil, time.Second + 2*moment}}, []string{"", `service "web" is not registered with this host's Consul agent`}},
-		"its failing check is removed":   {[]step{{instances{oldDead}, long}, {instances{bareOld}, time.Second + 2*moment}}, []string{"old is dead", ""}},
-		"a canary starts":                {[]step{{instances{old}, long}, {instances{old, bare}, moment}, {instances{old, broken}, time.Hour}}, []string{""}},
-		"a canary was healthy":           {[]step{{instances{old, canary}, long}, {instances{old, broken}, long}}, []string{"", "new is dead"}},
-		"only a canary that never works": {[]step{{instances{old, broken}, long}, {instances{broken}, long}}, []string{"", "new is dead"}},
-		"the old one dies beside it":     {[]step{{instances{old, canary}, long}, {instances{oldDead, canary}, long}}, []string{"", "old is dead"}},
+		"a reload":                                        {[]step{{instances{old}, long}, {nil, moment}, {instances{old}, long}, {nil, moment}, {instances{old}, long}}, []string{""}},
+		"a reload with a dead instance":                   {[]step{{instances{oldDead}, long}, {instances{bareOld}, moment}, {instances{oldDead}, long}}, []string{"old is dead"}},
+		"a reload beside a canary":                        {[]step{{instances{old, broken}, long}, {instances{broken}, moment}, {instances{old, broken}, long}}, []string{""}},
+		"it is deregistered":                              {[]step{{instances{old}, long}, {nil, time.Second + 2*moment}}, []string{"", `service "web" is not registered with this host's Consul agent`}},
+		"its failing check is removed":                    {[]step{{instances{oldDead}, long}, {instances{bareOld}, time.Second + 2*moment}}, []string{"old is dead", ""}},
+		"a canary starts":                                 {[]step{{instances{old}, long}, {instances{old, bare}, moment}, {instances{old, broken}, time.Hour}}, []string{""}},
+		"a canary was healthy":                            {[]step{{instances{old, canary}, long}, {instances{old, broken}, long}}, []string{""}},
+		"only a canary that never works":                  {[]step{{instances{old, broken}, long}, {instances{broken}, long}}, []string{"", "new is dead"}},
+		"the old one dies beside it":                      {[]step{{instances{old, canary}, long}, {instances{oldDead, canary}, long}}, []string{""}},
+		"two switchovers":                                 {[]step{{instances{old, broken}, long}, {instances{oldDead, canary}, long}, {instances{old, broken}, long}}, []string{""}},
+		"dead from the start, beside one without a check": {[]step{{instances{oldDead, bare}, long}}, []string{"old is dead"}},
 	} {
 		for _, interval := range []time.Duration{100 * time.Millisecond, time.Second} {
 			synctest.Test(t, func(t *testing.T) {
@@ -72,6 +78,46 @@ func TestInstancesOfAService(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestWarning(t *testing.T) {
+	passing, dead := instances{checked("web", "")}, instances{checked("web", "up is critical")}
+	warns := instances{{ID: "web", Checks: 1, Checked: true, Warning: true, Reason: "up is warning", Output: "no disk"}}
+	fit, warned := State{Fit: true, Known: true}, State{Fit: true, Known: true, Warning: true, Reason: "up is warning", Output: "no disk"}
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			agent scriptedAgent
+			state atomic.Value
+		)
+		after := func(runs time.Duration, answer instances) State {
+			agent.Store(answer)
+			time.Sleep(runs * time.Second)
+			return state.Load().(State)
+		}
+		c := config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 2, Fall: 2}
+		agent.Store(warns)
+		assert.Equal(t, warned, Once(t.Context(), c, &agent))
+		go Check(t.Context(), c, &agent, nil, State{}, func(s State) { state.Store(s) })
+		time.Sleep(time.Second / 2) // so that each change falls between two runs
+		assert.Equal(t, warned, after(1, warns), "from the start")
+		assert.Equal(t, warned, after(1, passing), "before rise")
+		assert.Equal(t, fit, after(1, passing))
+		assert.Equal(t, fit, after(1, warns), "before fall")
+		assert.Equal(t, warned, after(1, warns))
+
+		agent.down.Store(true)
+		assert.Equal(t, warned, after(100, dead), "while the agent does not answer")
+		agent.down.Store(false)
+		assert.Equal(t, warned, after(10, dead), "until the agent has checked it again")
+		assert.False(t, after(10, dead).Fit)
+		assert.Equal(t, warned, after(100, warns))
+
+		for range 3 {
+			after(2, passing)
+			after(2, warns)
+		}
+		assert.True(t, after(2, passing).Flapping, "in a crash loop")
+	})
 }
 
 // The grace after a restart of the Consul agent ends with its first healthy answer. A later crash of the service counts at once.

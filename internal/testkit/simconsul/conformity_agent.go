@@ -25,10 +25,10 @@ func (c *conversation) refresh(status string) *reply {
 	return c.put("/agent/check/update/%s", fmt.Sprintf(`{"Status":%q,"Output":"alive"}`, status))
 }
 
-// critical returns the agent's critical checks.
-func (c *conversation) critical() (checks map[string]any) {
+// failing returns the checks of the agent that do not pass.
+func (c *conversation) failing() (checks map[string]any) {
 	c.Helper()
-	c.get("/agent/checks?filter=" + url.QueryEscape(criticalFilter)).decode(&checks)
+	c.get("/agent/checks?filter=" + url.QueryEscape(failingFilter)).decode(&checks)
 	return checks
 }
 
@@ -103,11 +103,11 @@ func registeredAnew(c *conversation) {
 	time.Sleep(time.Second)
 	c.put("/session/create", body).is(500, "Check '%s' is in critical state")
 	c.register("30s", api.HealthPassing)
-	assert.Contains(c, c.critical(), c.Prefix)
+	assert.Contains(c, c.failing(), c.Prefix)
 	time.Sleep(time.Second)
 	c.put("/session/create", body).is(500, "Check '%s' is in critical state")
 	c.refresh(api.HealthPassing).is(200, "")
-	assert.NotContains(c, c.critical(), c.Prefix)
+	assert.NotContains(c, c.failing(), c.Prefix)
 	time.Sleep(time.Second)
 	var created struct{ ID string }
 	c.put("/session/create", body).decode(&created)

@@ -41,7 +41,7 @@ var endpoints = []endpoint{
 	{"/v1/agent/service/register", http.MethodPut, (*Agent).serviceRegister},
 	{"/v1/agent/service/deregister/", http.MethodPut, (*Agent).serviceDeregister},
 	{"/v1/agent/check/pass/", http.MethodPut, (*Agent).checkPass},
-	{"/v1/agent/checks", http.MethodGet, (*Agent).criticalChecks},
+	{"/v1/agent/checks", http.MethodGet, (*Agent).failingChecks},
 	{"/v1/status/leader", http.MethodGet, (*Agent).statusLeader},
 }
 
