@@ -3,10 +3,7 @@ package services
 // What the owner's Consul agent says of a service while it reloads or restarts, or if it discards the output of checks.
 
 import (
-	"encoding/json"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -114,13 +111,7 @@ func previousOwnerReturns(s *scene.Scene) {
 
 func deadWithoutOutput(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab.Process) {
 	h := s.Servers[0]
-	var settings map[string]any
-	file := filepath.Join(h.Dir, "consul.json")
-	s.NoError(json.Unmarshal([]byte(scene.ReadFile(s.T.T, file)), &settings))
-	settings["discard_check_output"] = true
-	text, err := json.Marshal(settings)
-	s.NoError(err)
-	s.NoError(os.WriteFile(file, text, 0o600))
+	configureConsul(s, h, "discard_check_output", true)
 	s.NoError(s.Cluster.Of(h).API.Agent().Reload())
 
 	_, web := followWeb(s, start)
