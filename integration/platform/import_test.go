@@ -52,7 +52,7 @@ func TestImportedScriptsKeepTheirUsers(t *testing.T) {
 	s.Await(checksAre(b, map[string]bool{"global": false, "own": false}))
 	s.Await(s.OwnedBy(b.Host)) // because the scripts have weights
 	for _, script := range []string{"check=global", "check=own", "hook=WEB-master", "hook=WEB-notify-master"} {
-		s.Await(r.prints(b, "journalctl --priority=warning --unit="+scene.Unit+" | grep 'may not be used by non-root users'", script))
+		s.Await(r.prints(b, "journalctl --priority=warning --unit="+scene.Unit+" | grep 'runuser: .*root'", script))
 	}
 	s.Empty(b.Does("cat", "/run/notes"))
 
