@@ -20,7 +20,7 @@ func generate(seed uint64, program string) map[string]string {
 	for n := range 4 {
 		parts = append(parts, g.block(fmt.Sprint("vrrp_script s", n), "script "+g.script(),
 			g.pick("", "", "weight 5", "weight -20", "weight 0", "weight -20;", "weight 0.5", "weight 300"),
-			g.pick("", "interval 2", "interval 0", "interval 3;"), g.pick("", "timeout 2", "timeout 10")))
+			g.pick("", "interval 2", "interval 0", "interval 3;"), g.pick("", "timeout 2", "timeout 10"), g.pick("", "", "user bin", "user bin adm", "user root")))
 	}
 	if g.IntN(2) == 0 {
 		parts = append(parts, g.block("vrrp_sync_group G", g.block("group", "I0", "I1"),
@@ -29,6 +29,7 @@ func generate(seed uint64, program string) map[string]string {
 	for n := range 5 {
 		parts = append(parts, g.instance(n))
 	}
+	parts = append(parts, g.block("global_defs", g.pick("", "script_user daemon", "script_user daemon adm"), g.pick("", "vrrp_version 3")))
 	g.files["main.conf"] = strings.Join(parts, "\n") + "\n"
 	return g.files
 }
@@ -52,7 +53,8 @@ func (g *generator) instance(n int) string {
 		g.block("virtual_ipaddress", g.address(), g.pick("", g.address()), g.pick("", "", g.address6())),
 		g.pick("", "", g.block("virtual_ipaddress_excluded", g.address(), g.address6())),
 		g.pick("", g.tracks()),
-		g.pick("", "notify_master "+g.script()),
+		g.pick("", "notify_master "+g.script()+g.pick("", "", " bin", " bin adm", " root")),
+		g.pick("", "advert_int 0.1", "advert_int 0.25", "advert_int 1.5"), g.pick("", "", "version 2", "version 3"),
 	}
 	for range g.IntN(6) {
 		lines = append(lines, g.pick("", "", "", "@h1 ", "@h2 ", "@^h2 ")+g.pick(

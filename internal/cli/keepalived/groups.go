@@ -113,7 +113,7 @@ func (c *converter) unit(u *unit) (err error) {
 		}
 		i.resolve(c.strict)
 	}
-	u.election, u.check = first.election, u.hostCheck()
+	u.election, u.check = first.election, u.hostCheck(c.version)
 	for _, i := range u.members {
 		if !i.sameAs(u.election) {
 			i.warn(i.directive, "a group has one priority and one setting for preemption, and takes those of the instance in %s", first.at)

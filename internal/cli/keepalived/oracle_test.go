@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -185,6 +186,10 @@ func (o oracle) compare() {
 		} else {
 			assert.Equal(o.t, o.placement(i), fmt.Sprint(ownerPriority-vips[0].Priority, vips[0].PreemptDelay), "priority and preemption of %s", name)
 		}
+		if vips[0].Group != "G" {
+			want := cmp.Or(hostCheckFor(defaultMissedAdverts*o.advertInterval(i)), config.HostCheck{Interval: config.DefaultHostCheckInterval, Misses: config.DefaultHostCheckMisses})
+			assert.Equal(o.t, want, vips[0].HostCheck, "host check of %s", name)
+		}
 		o.checks(name, vips[0])
 		notifies = append(notifies, i.value("Master state transition script"))
 	}
@@ -192,7 +197,7 @@ func (o oracle) compare() {
 	notifies = append(notifies, o.dump.below(" VRRP Sync Group = G").value("Master state transition script"))
 	var hooks []string
 	for _, h := range o.cfg.Hooks {
-		hooks = append(hooks, quoted(h.Command)+", uid:gid 0:0")
+		hooks = append(hooks, strings.Join(o.runs(h.Command), ", uid:gid "))
 	}
 	assert.ElementsMatch(o.t, slices.DeleteFunc(notifies, func(s string) bool { return s == "" }), hooks)
 }
@@ -239,13 +244,36 @@ func (o oracle) checks(instance string, v config.VIP) {
 		}
 		weighted = weighted || !slices.ContainsFunc(trackers, func(row []string) bool { return row[2] == "0" })
 		k := o.cfg.Checks[slices.IndexFunc(o.cfg.Checks, func(k config.Check) bool { return k.Name == name })]
-		assert.Equal(o.t, script.value("Command"), quoted(k.Command))
+		assert.Equal(o.t, []string{script.value("Command"), script.value("Script uid:gid")}, o.runs(k.Command))
 		interval, timeout := o.seconds(script.value("Interval")), o.seconds(script.value("Timeout"))
 		assert.InDelta(o.t, cmp.Or(timeout, interval), k.Timeout, float64(timeoutMargin), "timeout of %s", name)
 		assert.Equal(o.t, interval, k.Interval, "interval of %s", name)
 	}
 	assert.Equal(o.t, len(v.Require) > 0 && !weighted, v.WhenNoneFit == config.NoneFitRelease, "release of %s", v.Addr())
 	assert.True(o.t, !weighted || o.warned("there are no weights"), "a warning of the weights of %s", v.Addr())
+}
+
+// runs returns the command behind runuser and its UID:GID, as keepalived's dump has them.
+func (o oracle) runs(command []string) []string {
+	if command[0] != "runuser" {
+		return []string{quoted(command), "0:0"}
+	}
+	account, err := user.Lookup(command[2])
+	require.NoError(o.t, err)
+	if command[3] == "-g" {
+		group, err := user.LookupGroup(command[4])
+		require.NoError(o.t, err)
+		account.Gid = group.Gid
+	}
+	return []string{quoted(command[slices.Index(command, "--")+1:]), account.Uid + ":" + account.Gid}
+}
+
+func (o oracle) advertInterval(i section) time.Duration {
+	value := i.value("Advert interval")
+	if strings.HasSuffix(value, "milli-sec") {
+		return o.seconds(value) / 1000
+	}
+	return o.seconds(value)
 }
 
 // seconds reads a value such as "2.5 secs", or "" for none.
