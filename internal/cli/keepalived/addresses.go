@@ -87,7 +87,7 @@ func (i *instance) addVIP(d *directive, prefix netip.Prefix) (err error) {
 	switch {
 	case v.iface == "lo":
 		i.warn(d, "the agent does not start with an address on lo, because it announces addresses on Ethernet. Set interface to the one "+
-			"through which clients reach the address, or set bind = false and let hooks add it to lo (docs/reference/hooks.md)")
+			"through which clients reach the address, or set bind = false and let hooks add it to lo")
 	case v.iface == "" && prefix.Addr().IsLinkLocalUnicast():
 		return fmt.Errorf("%s is a link-local address, so it needs an interface in its vrrp_instance, or dev", prefix.Addr())
 	}

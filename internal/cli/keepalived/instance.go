@@ -23,7 +23,7 @@ type instance struct {
 }
 
 // scriptsOnlyAdvice is the advice for an instance that only runs scripts.
-const scriptsOnlyAdvice = "to run scripts on one host at a time, write a vip block with bind = false, and hooks (docs/reference/hooks.md)"
+const scriptsOnlyAdvice = "to run scripts on one host at a time, write a vip block with bind = false, and hooks"
 
 // instance reads a vrrp_instance.
 func (c *converter) instance(block *directive) error {
