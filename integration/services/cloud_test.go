@@ -120,7 +120,7 @@ func TestCloudAddress(t *testing.T) {
 			p1 := s.StartFrom(h1, s.Configure(h1, hookOf(s, c, url, h1)))
 			s.Await(scene.InState(p1, "active"))
 			s.Await(s.CLI.NoteSays(h1, "failing on h1: hook cloud: exit status 1 (the agent's log"))
-			s.NotZero(scene.Mentioned(p1, "HTTP 429"))
+			s.Await(scene.Outputs(p1, "HTTP 429"))
 			s.Holds(c.attachedTo())
 			c.setFault(cloudapi.NoFault)
 			s.Await(c.attachedTo(h1))
