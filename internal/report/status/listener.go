@@ -41,7 +41,8 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		select {
 		case <-l.left:
 		case <-time.After(l.limits.grace - time.Since(oldest.accepted)):
-			_ = oldest.Close()
+			l.forget(oldest)
+			go oldest.Close() // not joined: Close waits until the connection's goroutine has run, which is late in a crowd
 		case <-l.closed:
 			_ = conn.Close()
 			return nil, net.ErrClosed
@@ -67,6 +68,14 @@ func (l *limitedListener) surplus() *limitedConn {
 	return l.open[0]
 }
 
+// forget makes room for another connection.
+func (l *limitedListener) forget(c *limitedConn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.open = slices.DeleteFunc(l.open, func(o *limitedConn) bool { return o == c })
+	l.left.Set()
+}
+
 // Close implements [net.Listener].
 func (l *limitedListener) Close() error {
 	l.close()
@@ -82,10 +91,6 @@ type limitedConn struct {
 
 // Close implements [net.Conn].
 func (c *limitedConn) Close() error {
-	err, l := c.Conn.Close(), c.listener
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.open = slices.DeleteFunc(l.open, func(o *limitedConn) bool { return o == c })
-	l.left.Set()
-	return err
+	defer c.listener.forget(c)
+	return c.Conn.Close()
 }

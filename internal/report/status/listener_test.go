@@ -43,6 +43,7 @@ func TestTheOldestConnectionMakesRoom(t *testing.T) {
 			conn, err := l.Accept()
 			require.NoError(t, err)
 			assert.Equal(t, at, time.Since(began))
+			synctest.Wait()
 			assert.Equal(t, closed, c.closed())
 			return conn
 		}
