@@ -6,19 +6,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// steady waits until Traefik runs on n hosts and no other, and each of them contends as fit. It returns the owner.
+// steady waits until the job runs on n hosts and no other, and each of them contends as fit. It returns the owner.
 func (s *tutorial) steady(n int) *lab.Host {
 	s.T.Helper()
 	s.AwaitWithin(2*scene.Soon, scene.Expect(fmt.Sprintf("%d fit hosts", n), func() error {
-		allocs, err := s.nomad.Allocations("traefik")
+		allocs, err := s.nomad.Allocations("hello")
 		running := 0
 		for _, a := range allocs {
 			switch {
@@ -37,47 +35,41 @@ func (s *tutorial) steady(n int) *lab.Host {
 	return s.Owner()
 }
 
-// TestNomadPoolTutorial follows the page with the real Traefik and the job of the ingress tutorial. Then it stops and kills Traefik.
+// TestNomadPoolTutorial follows the page. Then it stops one instance of the page's job, kills one, and stops the job.
 func TestNomadPoolTutorial(t *testing.T) {
-	traefik := scene.Program(t, lab.Traefik)
+	const instances = 2
 	s := newTutorial(t, "guides/pools.md#Run a job with a tag")
-	blocks := codeBlocks(t, "start/ingress.md#1. Run Traefik")
-	job := slices.IndexFunc(blocks, func(b codeBlock) bool { return strings.HasPrefix(b.text, "# traefik.nomad.hcl\n") })
-	s.NotEqual(-1, job, "the ingress tutorial lacks Traefik's job")
-	tagged := strings.NewReplacer("/usr/local/bin/traefik", traefik, "service {", "service {\n"+s.files[0]).Replace(blocks[job].text)
-	s.NoError(os.WriteFile(filepath.Join(s.dir, "traefik.nomad.hcl"), []byte(tagged), 0o644))
+	s.NoError(os.WriteFile(filepath.Join(s.dir, "hello.nomad.hcl"), []byte(s.files[0]), 0o644))
 	t.Cleanup(func() { // after a failure
-		_, _ = s.nomad.Run(context.Background(), "job", "stop", "-purge", "-no-shutdown-delay", "traefik")
+		_, _ = s.nomad.Run(context.Background(), "job", "stop", "-purge", "-no-shutdown-delay", "hello")
 	})
-	for _, h := range s.Servers {
-		s.Await(traefikScene{s.jobScene}.portFree(h, 80))
-		s.Await(traefikScene{s.jobScene}.portFree(h, 8082))
-	}
 
 	s.next("echo 'pool")
 	s.next("consul-vip job", "vip.hcl", "vip.hcl -binary="+s.ConsulVIP)
 	s.Holds(s.Addresses.Unbound())
-	s.next("nomad job run traefik")
-	owner := s.steady(len(s.Servers))
-	s.Equal("OK", s.next("curl"))
-	s.Regexp(`10.77.0.100 +held .* traefik`, s.next("consul-vip status"))
+	s.next("nomad job run hello")
+	owner := s.steady(instances)
+	s.Equal("Hello", s.next("curl"))
+	s.Regexp(`10.77.0.100 +held .* hello`, s.next("consul-vip status"))
 
-	visits, stop := visit(s.Scene, s.Client, fmt.Sprintf("http://%s:8082/ping", s.VIP))
-	a, err := s.nomad.Allocation("traefik", "traefik", owner)
+	visits, stop := visit(s.Scene, s.Client, fmt.Sprintf("http://%s:8000/", s.VIP))
+	a, err := s.nomad.Allocation("hello", "hello", owner)
 	s.NoError(err)
 	s.operate("alloc", "stop", a.ID)
 	s.TakenOver(owner)
-	owner = s.steady(len(s.Servers) - 1) // Nomad does not replace a stopped allocation of a system job
+	owner = s.steady(instances)
 	stop()
 	t.Logf("%d answers, at most %v apart", visits.answers, visits.gap)
 	s.Zero(visits.refused, "refused connections")
 	s.Less(visits.gap, scene.LongestGap, "time without an answer")
 
-	a, err = s.nomad.Allocation("traefik", "traefik", owner)
+	a, err = s.nomad.Allocation("hello", "hello", owner)
 	s.NoError(err)
 	s.operate("alloc", "signal", "-s", "SIGKILL", a.ID)
 	s.TakenOver(owner)
-	s.operate("job", "stop", "-purge", "traefik")
+	s.operate("job", "stop", "-purge", "hello")
 	s.Await(s.Addresses.Unbound())
+	s.Await(s.CLI.StatusSays(owner, "DOWN"))
+	s.CLI.Succeed(owner, "status")
 	s.Empty(s.commands, "commands of the tutorial that were not run")
 }
