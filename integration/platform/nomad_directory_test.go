@@ -39,8 +39,10 @@ func TestNomadAllocationIsClosed(t *testing.T) {
 	for _, client := range s.Servers {
 		s.NoError(os.Chmod(filepath.Dir(allocations(client)), openToAll))
 	}
-	printed := func(args ...string) string {
-		return s.printJob(s.ConsulVIP, append(args, "-binary="+s.ConsulVIP, "-vip="+s.VIP.String(), "-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, "-max-parallel=3")...)
+	printed := func() string {
+		s.revision++ // so that Nomad replaces the allocations
+		return s.printJob(s.ConsulVIP, "-binary="+s.ConsulVIP, "-vip="+s.VIP.String(), "-max-parallel=3",
+			"-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, fmt.Sprint("-env=REVISION=", s.revision))
 	}
 	run := func(text string) { s.rollsOutBy("job", "run", "-detach", s.written("printed.nomad.hcl", text)) }
 
@@ -53,26 +55,18 @@ func TestNomadAllocationIsClosed(t *testing.T) {
 		s.allocationIs(h, onlyForRoot)
 	})
 	tries(s.Scene, "an update to the printed job", func() {
-		s.revision++
-		s.tasks().stays(s.ready(), func() { run(printed(fmt.Sprint("-env=REVISION=", s.revision))) })
+		s.tasks().stays(s.ready(), func() { run(printed()) })
 		s.allocationIs(h, onlyForRoot)
 	})
 	tries(s.Scene, "exec, logs and a restart", func() {
 		owner := s.ready()
 		s.tasks().stays(owner, func() {
 			id := s.allocation(owner).ID
-			s.Contains(s.operate("alloc", "exec", "-i=false", id, "cat", "local/consul-vip.hcl"), "http {")
+			s.Contains(s.operate("alloc", "exec", "-i=false", id, "sh", "-c", "cat $NOMAD_TASK_DIR/consul-vip.hcl"), "http {")
 			s.Contains(s.operate("alloc", "logs", "-stderr", id), taskStarted)
 			s.restartAllocation(owner)
 		})
 		s.allocationIs(owner, onlyForRoot)
-	})
-	s.each("a restart of Nomad", func(*testing.T) {
-		client := s.Servers[1]
-		s.NoError(s.nomad.Restart(client))
-		s.Await(scene.Expect("Nomad to start again", func() error { return counted(s.nomad.Starts(client), 2) }))
-		s.ready()
-		s.allocationIs(client, onlyForRoot)
 	})
 	s.each("doctor", func(*testing.T) {
 		config := filepath.Join(allocations(h), s.allocation(h).ID, job, "local", "consul-vip.hcl")
@@ -94,6 +88,14 @@ func TestNomadAllocationIsClosed(t *testing.T) {
 			s.allocationIs(h, openToAll)
 		})
 	}
+	s.each("a restart of Nomad", func(*testing.T) { // last, because the lab's Nomad cannot replace an allocation afterwards
+		run(printed())
+		client := s.Servers[1]
+		s.NoError(s.nomad.Restart(client))
+		s.AwaitWithin(2*scene.Soon, s.nomadStarted(2, client))
+		s.Pass(scene.Calm)
+		s.allocationIs(client, onlyForRoot)
+	})
 }
 
 // The modes of an allocation's directory.

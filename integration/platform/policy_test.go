@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"testing"
@@ -31,7 +32,7 @@ func TestPrintedPolicy(t *testing.T) {
 	tokens := map[*lab.Host]string{}
 	for _, h := range hosts {
 		file := s.Configure(h, config)
-		_, token := s.Grant(s.CLI.Succeed(h, "policy", "-node="+h.Name, file))
+		_, token := s.Grant(printPolicy(s, h.Name, file))
 		tokens[h] = "-token=" + token.SecretID
 		s.Services.Register(h, "web", api.HealthPassing)
 		s.Services.Register(h, "team-a", api.HealthPassing, scene.AddressTag(pooled))
@@ -62,13 +63,35 @@ func TestPrintedPolicy(t *testing.T) {
 	}
 
 	for _, node := range []string{`a"b\c`, "${a", `${a"\}`, "$${a} %{b}", "ü\n"} {
-		_, token := s.Grant(s.CLI.Succeed(hosts[0], "policy", "-node="+node, "-vip="+s.VIP.String()))
-		asked := []consul.Permission{{Resource: "session", Access: "write", Segment: node}, {Resource: "session", Access: "write", Segment: "h1"}}
-		var answers []struct{ Allow bool }
-		_, err := s.ConsulServer.API.Raw().Write("/v1/internal/acl/authorize", asked, &answers, &api.WriteOptions{Token: token.SecretID})
-		s.NoError(err)
-		s.Equal([]struct{ Allow bool }{{true}, {false}}, answers, "the sessions of %q and of another node", node)
+		_, token := s.Grant(printPolicy(s, node, "-vip="+s.VIP.String()))
+		s.Equal([]struct{ Allow bool }{{true}, {false}}, mayWriteSessions(s, token, node, "h1"), "the sessions of %q and of another node", node)
 	}
+}
+
+// mayWriteSessions asks Consul on which of some nodes a token may write sessions.
+func mayWriteSessions(s *scene.Access, token *api.ACLToken, nodes ...string) (answers []struct{ Allow bool }) {
+	s.T.Helper()
+	var asked []consul.Permission
+	for _, node := range nodes {
+		asked = append(asked, consul.Permission{Resource: "session", Access: "write", Segment: node})
+	}
+	body, err := json.Marshal(asked)
+	s.NoError(err)
+	h := s.ConsulServer.Host
+	out, err := h.Run(s.T.Context(), lab.Command{Args: []string{
+		"curl", "-sS", "--data-binary", string(body), "-H", "X-Consul-Token: " + token.SecretID, h.ConsulHTTP() + "/v1/internal/acl/authorize",
+	}})
+	s.NoError(err)
+	s.NoError(json.Unmarshal(out, &answers), "%s", out)
+	return answers
+}
+
+// printPolicy runs the command on a machine without Consul.
+func printPolicy(s *scene.Access, node, config string) string {
+	s.T.Helper()
+	out, err := s.Client.Run(s.T.Context(), lab.Command{Args: []string{s.ConsulVIP, "policy", "-node=" + node, config}})
+	s.NoError(err)
+	return string(out)
 }
 
 // shownWith is met when the output of a command with a token matches an expression.
