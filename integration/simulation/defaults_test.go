@@ -54,6 +54,24 @@ func TestADeathByDefault(t *testing.T) {
 	})
 }
 
+// The standby bids before the host check's verdict, which must end the proof of that bid.
+func TestADeathWithoutConsulByDefault(t *testing.T) {
+	for name, loseConsul := range map[string]func(lineup){
+		"with the leader": func(l lineup) { l.consul.KillLeader(10 * sec) },
+		"in an outage": func(l lineup) {
+			l.consul.StopServers(30 * sec)
+			time.Sleep(15 * sec)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lineupSetting{misses: config.DefaultHostCheckMisses, failover: true}.inEachFamily(t, 3, func(_ *testing.T, l lineup) {
+				loseConsul(l)
+				l.replacedWithin(900 * ms)()
+			})
+		})
+	}
+}
+
 // The owner asks its witnesses each second. It must keep quiet from before its first question until the steal.
 func TestADeafOwnerByDefault(t *testing.T) {
 	for phase := time.Duration(0); phase < sec; phase += 110 * ms {
@@ -82,9 +100,8 @@ func TestAFloodedOwnerWithMoreMissesThanItsStandbys(t *testing.T) {
 // An upgrade gives a bare file other timings, so the new process cannot use the old one's results.
 func TestRestartsWithOtherTimingsMoveNothing(t *testing.T) {
 	for name, cfg := range map[string]config.Config{"release": shippedConfig(), "failover": shippedFailover()} {
-		cfg.VIPs[0].HostCheck = quickHostCheck
 		t.Run(name, func(t *testing.T) {
-			inScripts(t, requiring(cfg, config.DefaultRise), func(s script, _ *host) {
+			inScripts(t, requiring(quick(cfg), config.DefaultRise), func(s script, _ *host) {
 				defer s.watchAll()()
 				for _, h := range s.hosts {
 					h.withholdReloads()

@@ -18,6 +18,15 @@ import (
 func shippedConfig() config.Config {
 	cfg := plainConfig(1)
 	cfg.Consul.SessionTTL, cfg.Consul.CheckTTL, cfg.VIPs[0].DeadMan = 30*sec, 5*sec, 7*sec
+	cfg.VIPs[0].HostCheck.Misses = config.DefaultHostCheckMisses
+	return cfg
+}
+
+// quick gives the addresses the quick host check, for a script that depends on the time of the takeover.
+func quick(cfg config.Config) config.Config {
+	for i := range cfg.VIPs {
+		cfg.VIPs[i].HostCheck = quickHostCheck
+	}
 	return cfg
 }
 
