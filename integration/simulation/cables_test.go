@@ -38,7 +38,7 @@ func TestCablesPulledInTurn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
-				s := newScript(t, seed, []config.Config{shippedConfig(), shippedFailover()}[seed], 2)
+				s := newScript(t, seed, quick([]config.Config{shippedConfig(), shippedFailover()}[seed]), 2)
 				s.perform(func() {
 					for i := 0; i < 8 && assert.NotNil(t, s.owner()); i++ {
 						gap := s.watchGap(s.addr)
@@ -58,7 +58,7 @@ func TestCablesPulledInTurn(t *testing.T) {
 // address leaves once, and returns when the flapping has ended.
 func TestPreemptWaitsForFlappingCable(t *testing.T) {
 	inVariants(t, 4, func(t *testing.T, seed uint64) {
-		cfg := []config.Config{shippedConfig(), shippedFailover()}[seed%2]
+		cfg := quick([]config.Config{shippedConfig(), shippedFailover()}[seed%2])
 		cfg.VIPs[0].PreemptDelay = time.Duration(1+seed/2) * sec
 		s := newScript(t, seed, cfg, 3)
 		preferred := s.hosts[1]
@@ -81,7 +81,7 @@ func TestPreemptWaitsForFlappingCable(t *testing.T) {
 // A host whose lock was stolen ranks last for 10 s, even if preempt_delay is shorter.
 func TestPreemptWaitsAfterASteal(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := shippedConfig()
+		cfg := quick(shippedConfig())
 		cfg.VIPs[0].PreemptDelay = sec
 		s := newScript(t, seed, cfg, 3)
 		preferred := s.hosts[1]
@@ -100,7 +100,7 @@ func TestPreemptWaitsAfterASteal(t *testing.T) {
 // and then pulls that host's cable.
 func TestSuccessorThatHasNotWrittenIsChecked(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, shippedConfig(), 3)
+		s := newScript(t, seed, quick(shippedConfig()), 3)
 		s.perform(func() {
 			owner := s.owner()
 			successor := s.hosts[(s.indexOf(owner)+1)%len(s.hosts)]

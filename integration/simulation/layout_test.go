@@ -47,7 +47,7 @@ func TestRoutedAddressLeavesAnUnfitOwner(t *testing.T) {
 }
 
 func TestRoutedAddressFailsOverInAnOutage(t *testing.T) {
-	withRoutedAddress(t, shippedFailover(), func(s script, owner *host) {
+	withRoutedAddress(t, quick(shippedFailover()), func(s script, owner *host) {
 		s.giveFixedAddress(owner)
 		s.consul.StopServers(10 * sec)
 		s.replacedWithin(500 * ms)()

@@ -14,7 +14,7 @@ import (
 // the question to the leader nor a proof comes on top.
 func TestDeathOfTheLeaderCostsLittleMore(t *testing.T) {
 	inVariants(t, 4, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, shippedFailover(), 3)
+		s := newScript(t, seed, quick(shippedFailover()), 3)
 		s.perform(func() {
 			time.Sleep(time.Duration(seed) * 7 * ms)
 			gap := s.watchGap(s.addr)

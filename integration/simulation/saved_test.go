@@ -92,7 +92,7 @@ func TestConsulReturnsJustAfterARestart(t *testing.T) {
 }
 
 func TestRestartedStandbysTakeOver(t *testing.T) {
-	inOutages(t, checkedFailover(), func(s script, loseConsul func() func()) {
+	inOutages(t, quick(checkedFailover()), func(s script, loseConsul func() func()) {
 		defer loseConsul()()
 		time.Sleep(keepsAfter)
 		for _, h := range s.hosts {

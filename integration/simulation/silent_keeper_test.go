@@ -140,7 +140,7 @@ func TestSilentKeeperIsAskedOnceForAllAddresses(t *testing.T) {
 func TestSilentKeeperAndASecondDeadHost(t *testing.T) {
 	for bound, cfg := range map[time.Duration]func() config.Config{800 * ms: shippedKeep, 300 * ms: shippedFailover} {
 		inVariants(t, 1, func(t *testing.T, seed uint64) {
-			s := newScript(t, seed, cfg(), 4)
+			s := newScript(t, seed, quick(cfg()), 4)
 			s.perform(func() {
 				defer s.replacedWithin(300 * ms)()
 				time.Sleep(time.Minute)

@@ -30,8 +30,7 @@ func (s script) failsOverAsUsual() {
 
 func TestBehindASourceFilter(t *testing.T) {
 	inEachMode(t, 1, func(t *testing.T, seed uint64, cfg config.Config) {
-		cfg.VIPs[0].HostCheck = shippedConfig().VIPs[0].HostCheck
-		s := newScript(t, seed, cfg, 3)
+		s := newScript(t, seed, quick(cfg), 3)
 		s.behind(filtersSources)
 		s.perform(func() {
 			time.Sleep(20 * sec) // the standbys check the network
@@ -69,7 +68,7 @@ func TestSourceFilterIsAddedLater(t *testing.T) {
 func TestProxyARPWithoutASourceFilter(t *testing.T) {
 	proxies := []int{1, 3}
 	inVariants(t, len(proxies), func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, shippedFailover(), 3)
+		s := newScript(t, seed, quick(shippedFailover()), 3)
 		for _, h := range s.hosts[:proxies[seed]] {
 			h.kernel.proxyARP = true
 		}

@@ -22,7 +22,7 @@ func inEachMode(t *testing.T, variants int, test func(t *testing.T, seed uint64,
 					cfg := shippedConfig()
 					v := &cfg.VIPs[0]
 					v.Prefix, v.KeepOnOutage, v.FailoverOnOutage = netip.PrefixFrom(addr, addr.BitLen()), mode != "release", mode == "failover"
-					v.HostCheck.Interval = 100 * ms
+					v.HostCheck = config.HostCheck{Interval: 100 * ms, Misses: config.DefaultMisses(100 * ms)}
 					test(t, seed, cfg)
 				})
 			})

@@ -17,7 +17,7 @@ func behindEachSwitch(t *testing.T, test func(*testing.T, script)) {
 		for family, addr := range map[string]netip.Addr{"IPv4": newOwnAddrs(50).v4, "IPv6": newOwnAddrs(50).v6} {
 			t.Run(name+" "+family, func(t *testing.T) {
 				inVariants(t, 2, func(t *testing.T, seed uint64) {
-					cfg := shippedFailover()
+					cfg := quick(shippedFailover())
 					cfg.VIPs[0].Prefix = netip.PrefixFrom(addr, addr.BitLen())
 					s := newScript(t, seed, cfg, 3)
 					s.behind(kind)
