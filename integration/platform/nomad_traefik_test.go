@@ -129,7 +129,7 @@ func TestNomadTraefik(t *testing.T) {
 	s.Await(s.OwnedBy(h2))
 	s.sicken(h2)
 	owner := s.moved(h2)
-	s.cannotTakeIt(h2, "check traefik: ping is critical: HTTP GET http://"+h2.Addr.String()+":8082/ping: 500 Internal Server Error")
+	s.cannotTakeIt(h2, "check traefik: ping is critical (the agent's log has the output)")
 	s.heal(h2)
 	s.fit(h2)
 

@@ -136,7 +136,9 @@ func TestWarningsOfAGroup(t *testing.T) {
 				lines := fmt.Sprintf("%s\npriority = %d\npreempt = true\npreempt_delay = \"1s\"\nwhen_none_fit = \"release\"", scene.RequireWeb, 100+i)
 				hcl := s.Head(scene.Config{}) + check + scene.GroupBlock("web", lines, s.VIPs...)
 				s.StartAs(h, lab.Command{Args: []string{binary, "agent", "-config=" + s.Configure(h, hcl)}})
-				s.Await(s.Store.AllContend(h))
+				for _, vip := range s.VIPs {
+					s.Await(s.Store.MemberWith(h, vip, 100+i))
+				}
 				s.Await(s.Addresses.AllOn(h1, s.VIPs...))
 			}
 
@@ -148,7 +150,7 @@ func TestWarningsOfAGroup(t *testing.T) {
 			s.Await(s.Store.MemberWith(h2, s.VIP, 101))
 
 			s.Contains(s.CLI.Fail(h1, "release", "web").Stderr, "would return at once")
-			s.Contains(s.CLI.Fail(h1, "move", "web", "-to="+h1.Name, "-pin=false").Stderr, "has a warning")
+			s.Contains(s.CLI.Fail(h1, "move", "web", "-to="+h1.Name).Stderr, "has a warning")
 			s.CLI.Succeed(h1, "move", "web", "-to="+h1.Name, "-pin")
 			staysOn(s, h1)
 			s.CLI.Succeed(h1, "unpin", "web")

@@ -59,6 +59,20 @@ func TestFormat1(t *testing.T) {
 	}
 }
 
+func TestWarningsAreSavedWithoutTheOutput(t *testing.T) {
+	s, err := decode(format1(t))
+	require.NoError(t, err)
+	s.Checks["web"] = health.State{Known: true, Fit: true, Warning: true, Reason: "up is warning", Output: "hunter2"}
+	s.Instances = []discovery.Instance{{ID: "web-1", Port: 80, Checked: true, Health: discovery.Healthy, Warning: true, Detail: "up is warning"}}
+	data, err := s.encode()
+	require.NoError(t, err)
+	assert.NotContains(t, string(data), "hunter2")
+	again, err := decode(data)
+	require.NoError(t, err)
+	assert.Equal(t, health.State{Known: true, Fit: true, Warning: true, Reason: "up is warning"}, again.Checks["web"])
+	assert.Equal(t, s.Instances, again.Instances)
+}
+
 // Version 0.6.0 wrote this file, with the fields that it added to the format.
 func TestAddedFields(t *testing.T) {
 	data, err := os.ReadFile("testdata/0.6.0.json")
