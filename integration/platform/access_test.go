@@ -38,6 +38,7 @@ func TestAccess(t *testing.T) {
 	run("unknown token", testUnknownToken)
 	run("token replaced", testTokenReplaced)
 	run("client certificate", func(t *testing.T, s *scene.Access) { testClientCertificate(t, s, certs) })
+	run("misspelt TLS variables", func(t *testing.T, s *scene.Access) { testTLSVariables(t, s, certs) })
 }
 
 // change gives a policy other rules.
@@ -362,4 +363,25 @@ func testClientCertificate(t *testing.T, s *scene.Access, certs *lab.Certificate
 	}})
 	s.NoError(err)
 	s.Contains(string(out), h1.Name)
+}
+
+// testTLSVariables turns on TLS by variables as an environment file from Windows has them, and by one that is no boolean.
+func testTLSVariables(t *testing.T, s *scene.Access, certs *lab.Certificates) {
+	history := func(env ...string) error {
+		_, err := s.Servers[0].Run(t.Context(), lab.Command{
+			Args: []string{
+				s.ConsulVIP, "history", "-token=" + scene.ManagementToken, fmt.Sprintf("-http-addr=127.0.0.1:%d", lab.ConsulTLSPort),
+				"-client-cert=" + certs.Client.Cert, "-client-key=" + certs.Client.Key,
+			},
+			Env: env,
+		})
+		return err
+	}
+	const ssl, verify = "CONSUL_HTTP_SSL=\"true\"\r", "CONSUL_HTTP_SSL_VERIFY=\"true\"\r"
+	s.NoError(history(ssl, verify, "CONSUL_CACERT="+certs.CA))
+	err := history(ssl, verify)
+	s.ErrorContains(err, "unknown authority")
+	s.NotContains(err.Error(), "could not parse", "a warning of Consul's client")
+	s.ErrorContains(history("CONSUL_HTTP_SSL=yes"), `CONSUL_HTTP_SSL is "yes", but can only be true or false`)
+	s.ErrorContains(history(ssl, "CONSUL_HTTP_SSL_VERIFY=yes"), `CONSUL_HTTP_SSL_VERIFY is "yes", but can only be true or false`)
 }
