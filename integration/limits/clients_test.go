@@ -29,34 +29,39 @@ type crowd struct {
 
 var growing = []string{"/", "/events", "/metrics", "/v1/status"}
 
-// TestAHundredClients has crowds ask the owner of a thousand addresses, which has no more memory than the job files give it.
+// TestAHundredClients has crowds ask an owner that has no more memory than the job files give it.
 func TestAHundredClients(t *testing.T) {
-	scene.Tries(t, func(t *testing.T) {
-		group := newCgroup(t, lab.MemoryLimit(basicMemory+thousand*eachMemory))
-		s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), thousand*5*time.Millisecond, manyAddrs(thousand)...)
-		h := s.Servers[0]
-		owner := s.StartAs(h, lab.Command{Args: group.Args(s.ConsulVIP, "agent", "-config="+s.Configure(h, s.HTTP.Listening()+s.HCL(forMany)))})
-		s.AwaitWithin(scene.Soon+thousand*eachUp, allUp(s, []*lab.Process{owner}))
-		standby := s.Start(s.Servers[1], forMany)
-		s.Await(s.Store.AllContend(standby.Host))
-		crowds := []crowd{{100, growing, true}, {100, []string{"/events"}, true}, {300, growing, false}, {300, nil, true}}
-		for _, path := range growing {
-			crowds = append(crowds, crowd{100, []string{path}, false})
-		}
-		for _, c := range crowds {
-			slowest := c.visit(s, owner)
-			keptSessions(s, []*lab.Process{owner, standby})
-			peak, err := owner.PeakMemory()
-			s.NoError(err)
-			t.Logf("%+v: the slowest health check took %v, and the agent has used %d MB at most", c, slowest.Round(time.Millisecond), peak>>20)
-		}
-		s.Holds(s.Addresses.AllOn(h, s.VIPs...))
-		s.Zero(scene.Mentioned(standby, `"state":"acquired"`), "locks that the standby has got")
-		for _, path := range []string{"/", "/metrics", "/v1/status"} {
-			code, _ := s.HTTP.Ask(h, path)
-			s.Equal(http.StatusOK, code, path)
-		}
-	})
+	for _, n := range []int{10, thousand} {
+		scene.RunTries(t, fmt.Sprint(n, " addresses"), func(t *testing.T) { bearsCrowds(t, n) })
+	}
+}
+
+// bearsCrowds requires that an owner of n addresses keeps them all.
+func bearsCrowds(t *testing.T, n int) {
+	group := newCgroup(t, lab.MemoryLimit(basicMemory+int64(n)*eachMemory))
+	s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), time.Duration(n)*5*time.Millisecond, manyAddrs(n)...)
+	h := s.Servers[0]
+	owner := s.StartAs(h, lab.Command{Args: group.Args(s.ConsulVIP, "agent", "-config="+s.Configure(h, s.HTTP.Listening()+s.HCL(forMany)))})
+	s.AwaitWithin(scene.Soon+time.Duration(n)*eachUp, allUp(s, []*lab.Process{owner}))
+	standby := s.Start(s.Servers[1], forMany)
+	s.Await(s.Store.AllContend(standby.Host))
+	crowds := []crowd{{100, growing, true}, {100, []string{"/events"}, true}, {300, growing, false}, {300, nil, true}}
+	for _, path := range growing {
+		crowds = append(crowds, crowd{100, []string{path}, false})
+	}
+	for _, c := range crowds {
+		slowest := c.visit(s, owner)
+		keptSessions(s, []*lab.Process{owner, standby})
+		peak, err := owner.PeakMemory()
+		s.NoError(err)
+		t.Logf("%+v: the slowest health check took %v, and the agent has used %d MB at most", c, slowest.Round(time.Millisecond), peak>>20)
+	}
+	s.Holds(s.Addresses.AllOn(h, s.VIPs...))
+	s.Zero(scene.Mentioned(standby, `"state":"acquired"`), "locks that the standby has got")
+	for _, path := range []string{"/", "/metrics", "/v1/status"} {
+		code, _ := s.HTTP.Ask(h, path)
+		s.Equal(http.StatusOK, code, path)
+	}
 }
 
 // visit lets the crowd ask an agent, whose health checks must pass meanwhile. It returns how long the slowest took.
