@@ -54,7 +54,6 @@ func TestHistoryOfAnOwnerWithoutSuccessor(t *testing.T) {
 			events := lastEvents(s, h2, 2)
 			s.Equal(lapse.Time, events[0].Time)
 			s.Equal([]string{"dead-process", "", h2.Name}, []string{events[0].Cause, events[1].From, events[1].To})
-			t.Log("\n" + s.CLI.Succeed(h2, "history"))
 		})
 	}
 }
