@@ -45,10 +45,12 @@ func bearsCrowds(t *testing.T, n int) {
 	s.AwaitWithin(scene.Soon+time.Duration(n)*eachUp, allUp(s, []*lab.Process{owner}))
 	standby := s.Start(s.Servers[1], forMany)
 	s.Await(s.Store.AllContend(standby.Host))
-	crowds := []crowd{{100, growing, true}, {100, []string{"/events"}, true}, {300, growing, false}, {300, nil, true}}
+	var crowds []crowd
 	for _, path := range growing {
 		crowds = append(crowds, crowd{100, []string{path}, false})
 	}
+	crowds = append(crowds, crowd{100, growing, true}, crowd{100, []string{"/events"}, true})
+	crowds = append(crowds, crowd{300, growing, false}, crowd{300, nil, true}) // more than the listener has connections
 	for _, c := range crowds {
 		slowest := c.visit(s, owner)
 		keptSessions(s, []*lab.Process{owner, standby})
