@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 var (
@@ -26,6 +29,21 @@ const maxQuestions = 64
 // Consul's authorization endpoint. A service that ends with * stands for all with that prefix:
 // only a rule for a prefix matches such a name.
 type Permission struct{ Resource, Access, Segment string }
+
+// HoldLocks returns the permissions to hold the locks below a prefix on a node, whose name is empty while it is unknown. Only an agent
+// with a checkTTL registers its service.
+func HoldLocks(prefix, node, service string, checkTTL time.Duration) []Permission {
+	permissions := []Permission{
+		{"key", "write", state.NewKeys(prefix).Folder()},
+		{"session", "read", ""},
+		{"session", "write", node},
+		{"agent", "read", node},
+	}
+	if checkTTL > 0 {
+		permissions = append(permissions, Permission{"service", "write", service})
+	}
+	return permissions
+}
 
 // ReadServices returns the permissions to read services.
 func ReadServices(names []string) (permissions []Permission) {
