@@ -133,7 +133,7 @@ var serviceMutations = []mutation{
 	{
 		"a service that fails is fit",
 		"internal/system/health/health.go",
-		"t.add(err == nil, time.Now())", "t.add(true, time.Now())",
+		"t.next(now, err, time.Now())", "t.next(now, nil, time.Now())",
 		"fit|contends for|know of", "service|move|pause",
 	},
 	{
