@@ -1,0 +1,85 @@
+package saved
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/agent/discovery"
+	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/system/health"
+	leasestate "github.com/consul-vip/consul-vip/lease/state"
+)
+
+// TestReleasedFiles opens the files that h1 left at its second planned restart, in the clusters that
+// internal/compat/testdata/stored/README.md describes. These files never change.
+func TestReleasedFiles(t *testing.T) {
+	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7} {
+		t.Run(commit, func(t *testing.T) {
+			data, err := os.ReadFile("testdata/" + commit + ".json")
+			require.NoError(t, err)
+			s, err := decode(data)
+			require.NoError(t, err)
+
+			vip := func(n int) string { return fmt.Sprintf("10.77.0.1%d%d", format, n) }
+			prefix, keys := fmt.Sprint("format-", format), s.Keys
+			assert.Equal(t, []string{"h1", prefix}, []string{s.Node, s.Prefix})
+			assert.Equal(t, []string{"h2", leasestate.Nobody}, []string{keys.Pin(vip(1)), keys.Pin(vip(2))})
+			assert.Equal(t, []bool{false, false, true}, []bool{keys.Drained("h1"), keys.Drained("h2"), keys.Drained("h3")})
+			assert.Equal(t, "h2", keys.ServedBy(vip(1)))
+			assert.Equal(t, leasestate.RecordReleased, keys.Locks[vip(2)].Record.State)
+			assert.Equal(t, peer.ParseMACs([]string{"02:00:00:00:00:02"}), peer.MACsOf(keys, "h2"))
+			var left []netip.Addr
+			for _, n := range []int{0, 3, 4, 5} {
+				assert.Equal(t, "h1", keys.ServedBy(vip(n)))
+				left = append(left, netip.MustParseAddr(vip(n)))
+			}
+			assert.ElementsMatch(t, left, s.Left)
+			assert.Len(t, s.Adoptions, 1)
+			assert.Equal(t, map[string]health.State{"web": {Known: true, Fit: true}}, s.Checks)
+			assert.Contains(t, s.Instances, discovery.Instance{
+				ID: prefix + "-web", Service: prefix + "-web", Tags: []string{"consul-vip.address=" + vip(5)}, Health: discovery.Healthy,
+			})
+
+			rewritten, err := s.encode()
+			require.NoError(t, err)
+			got := leavesOf(t, rewritten)
+			for path, value := range leavesOf(t, data) {
+				assert.Equal(t, value, got[path], "%s after a rewrite", path)
+			}
+		})
+	}
+}
+
+// leavesOf returns each value of a file by its path, also those inside the keys.
+func leavesOf(t *testing.T, data []byte) map[string]any {
+	t.Helper()
+	leaves := map[string]any{}
+	var walk func(path string, v any)
+	walk = func(path string, v any) {
+		var inner map[string]any
+		if text, ok := v.(string); ok && json.Unmarshal([]byte(text), &inner) == nil {
+			v = inner
+		}
+		switch v := v.(type) {
+		case map[string]any:
+			for name, field := range v {
+				walk(path+"."+name, field)
+			}
+		case []any:
+			for i, element := range v {
+				walk(fmt.Sprintf("%s[%d]", path, i), element)
+			}
+		default:
+			leaves[path] = v
+		}
+	}
+	walk("", string(data))
+	require.Contains(t, leaves, ".keys[1].value.node")
+	return leaves
+}
