@@ -22,6 +22,7 @@ func TestHistoryOfAnOwnerWithoutSuccessor(t *testing.T) {
 				cfg := shippedConfig()
 				cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage, cfg.VIPs[0].OnLoss = seed > 0, seed > 1, config.LossContend
 				s := newScript(t, seed, cfg, 2)
+				s.withChronicle()
 				s.perform(func() {
 					owner := s.owner()
 					defer s.written(s.keys.Pin(s.addr.String()), owner.name)()
