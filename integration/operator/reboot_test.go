@@ -59,7 +59,7 @@ func (r *rebootLoop) blockAfter(page, heading, language string) string {
 func (r *rebootLoop) paste(heading string) {
 	r.T.Helper()
 	loop := strings.Replace(r.blockAfter("operating.md", heading, "sh"), "h1 h2 h3", strings.Join(scene.Names(r.Servers), " "), 1)
-	r.process = r.Launch(r.admin, "loop", lab.Command{Args: []string{"sh", "-c", loop}, Env: r.env})
+	r.process = r.Launch(r.admin, "loop", lab.Command{Args: []string{"sh", "-c", loop + `echo "$all voters"`}, Env: r.env})
 }
 
 // shutsDown is met when the loop has told a host to reboot.
@@ -102,6 +102,7 @@ func (r *rebootLoop) reboot(h, other *lab.Host, stop, start func()) {
 func (r *rebootLoop) ends() {
 	r.T.Helper()
 	r.Exits(r.process, 0, 2*scene.Soon)
+	r.Contains(r.process.String(), fmt.Sprint(len(r.ConsulServers), " voters"))
 	for _, h := range r.Servers {
 		r.Nil(r.Store.Get(scene.DrainKey(h.Name)), "the drain of %s", h.Name)
 	}
