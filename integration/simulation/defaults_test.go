@@ -54,7 +54,8 @@ func TestADeathByDefault(t *testing.T) {
 	})
 }
 
-// The standby bids before the host check's verdict, which must end the proof of that bid.
+// The standby bids before the host check's verdict, which must end the proof of that bid. The second in line
+// has the lower MAC, and its turn comes meanwhile.
 func TestADeathWithoutConsulByDefault(t *testing.T) {
 	for name, loseConsul := range map[string]func(lineup){
 		"with the leader": func(l lineup) { l.consul.KillLeader(10 * sec) },
@@ -64,9 +65,9 @@ func TestADeathWithoutConsulByDefault(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			lineupSetting{misses: config.DefaultHostCheckMisses, failover: true}.inEachFamily(t, 3, func(_ *testing.T, l lineup) {
+			lineupSetting{misses: config.DefaultHostCheckMisses, failover: true}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
 				loseConsul(l)
-				l.replacedWithin(900 * ms)()
+				dieTogether(0, 900*ms)(t, l)
 			})
 		})
 	}

@@ -1,6 +1,9 @@
 package failover
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // standbyState is what a host knows while it does not serve the address. Each part is forgotten as a whole.
 type standbyState struct {
@@ -42,6 +45,22 @@ type vacancy struct {
 	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
 	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
 	provedAt    time.Time     // when a proof without a bid last succeeded
+	rival       rival
+}
+
+// rival is the other member whose bid this host has heard last.
+type rival struct {
+	first station // its first signal of that bid
+	last  time.Time
+}
+
+// persists notes a signal, and reports whether its sender has been bidding for a while. An invitation of vetoes is a single signal.
+func (r *rival) persists(from station) bool {
+	if !slices.Equal(r.first.mac, from.mac) || from.at.Sub(r.last) > bidPause {
+		r.first = from
+	}
+	r.last = from.at
+	return from.at.Sub(r.first.at) >= bindWithin
 }
 
 // ownBid is the bid that this host is sending.
