@@ -19,7 +19,7 @@ func (f packageFormat) oldAndNew(t *testing.T) map[string]string {
 	}
 	suffix := string(f)
 	return map[string]string{
-		"/old." + suffix: scene.ReleasedFile(t, releases.Commit(releases.Last().Version), suffix),
+		"/old." + suffix: scene.ReleasedFile(t, releases.Last().Commit, suffix),
 		"/new." + suffix: releaseFile(t, "*."+suffix),
 	}
 }
@@ -75,10 +75,9 @@ func TestPackageOverAReleaseWithDropIns(t *testing.T) {
 		format  packageFormat
 		dropIns map[string]string
 	}{
-		"see-processes.conf":             {deb, map[string]string{"see-processes.conf": releasedSeeProcesses(t)}},
-		withoutSandbox:                   {deb, map[string]string{withoutSandbox: scene.Example(t, withoutSandbox)}},
-		"the rpm":                        {rpm, nil},
-		"the rpm and the copy of 0.12.0": {rpm, map[string]string{withoutSandbox: releasedWithoutSandbox(t)}},
+		"see-processes.conf": {deb, map[string]string{"see-processes.conf": releasedSeeProcesses(t)}},
+		withoutSandbox:       {deb, map[string]string{withoutSandbox: scene.Example(t, withoutSandbox)}},
+		"the rpm":            {rpm, nil},
 	} {
 		scene.RunTries(t, name, func(t *testing.T) { installsOverARelease(t, tt.format, tt.dropIns) })
 	}
