@@ -53,7 +53,7 @@ type goPackage struct {
 	GoFiles                 []string
 }
 
-// structsOfProgram returns the JSON fields of each struct in the program's internal packages.
+// structsOfProgram returns the JSON fields of each struct in the program's packages.
 func structsOfProgram(t *testing.T) (structs [][]string) {
 	t.Helper()
 	list := output(t, root, "go", "list", "-deps", "-export", "-json=ImportPath,Dir,Export,GoFiles", "./cmd/consul-vip")
@@ -68,7 +68,7 @@ func structsOfProgram(t *testing.T) (structs [][]string) {
 		return os.Open(packages[path].Export)
 	})}
 	for path, p := range packages {
-		if !strings.HasPrefix(path, module+"/internal/") {
+		if !strings.HasPrefix(path, module+"/") {
 			continue
 		}
 		var files []*ast.File

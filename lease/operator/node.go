@@ -19,7 +19,7 @@ var ErrUnknownNode = errors.New("unknown node")
 // CheckNode returns ErrUnknownNode for a name that neither the keys nor the catalog know. A drain of such a name would succeed
 // at once, and the operator would reboot a host that still serves. The catalog counts because a stopped agent leaves no key.
 func (o *Operator) CheckNode(ctx context.Context, node string) error {
-	s, err := o.read(ctx)
+	s, err := o.State(ctx)
 	if err != nil {
 		return err
 	}

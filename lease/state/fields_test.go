@@ -1,36 +1,17 @@
 package state
 
 import (
-	"encoding/json"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
-
-// A field that its type's list lacks is also read as the owner's, and so is written twice.
-func TestEveryFieldIsListed(t *testing.T) {
-	survivesEncoding[Member](t, "memberFields")
-	survivesEncoding[Record](t, "recordFields")
-	survivesEncoding[Before](t, "beforeFields")
-}
-
-func survivesEncoding[T any](t *testing.T, list string) {
-	for name, written := range withEachField[T]() {
-		encoded, err := json.Marshal(written)
-		require.NoError(t, err)
-		var read T
-		require.NoError(t, json.Unmarshal(encoded, &read))
-		assert.Equal(t, written, read, "%T.%s is missing from %s or from MarshalJSON", read, name, list)
-	}
-}
 
 // A change that Same overlooks is never written to the member key.
 func TestSameComparesEveryField(t *testing.T) {
-	constant := []string{"Node", "Version", "Moves"} // while a process has the key
+	constant := []string{"Node", "Version"} // while a process has the key
 	for name, m := range withEachField[Member]() {
 		if !slices.Contains(constant, name) {
 			assert.False(t, m.Same(Member{}), "Member.%s is missing from Member.Same", name)
@@ -55,7 +36,7 @@ func nonZero(of reflect.Type) reflect.Value {
 	case of == reflect.TypeFor[time.Time]():
 		v.Set(reflect.ValueOf(time.Unix(1, 0).UTC()))
 	case kind == reflect.String:
-		v.SetString(`{"a":1}`) // which is also an Owner
+		v.SetString("a")
 	case kind == reflect.Bool:
 		v.SetBool(true)
 	case kind == reflect.Pointer:

@@ -2,6 +2,7 @@ package saved
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"net/netip"
@@ -84,7 +85,7 @@ func TestAddedFields(t *testing.T) {
 	assert.Equal(t, map[string]string{"web": "0123456789abcdef"}, s.Definitions)
 	rewritten, err := s.encode()
 	require.NoError(t, err)
-	assert.JSONEq(t, string(data), string(rewritten))
+	assertNothingLost(t, data, rewritten)
 }
 
 // An agent of each version wrote its file as the owner of a group with failover.
@@ -98,8 +99,27 @@ func TestFileOfARunningAgent(t *testing.T) {
 		s.learned = time.Time{} // an agent that has Consul does not write it
 		rewritten, err := s.encode()
 		require.NoError(t, err)
-		assert.JSONEq(t, string(data), string(rewritten), version)
+		assertNothingLost(t, data, rewritten)
 	}
+}
+
+// assertNothingLost compares a file with its rewritten form, in which the keys may have further fields.
+func assertNothingLost(t *testing.T, stored, rewritten []byte) {
+	t.Helper()
+	var before, after map[string]any
+	require.NoError(t, json.Unmarshal(stored, &before))
+	require.NoError(t, json.Unmarshal(rewritten, &after))
+	require.Len(t, after["keys"], len(before["keys"].([]any)))
+	for i, k := range before["keys"].([]any) {
+		was, is := k.(map[string]any), after["keys"].([]any)[i].(map[string]any)
+		var fields, now map[string]any
+		if value, _ := was["value"].(string); json.Unmarshal([]byte(value), &fields) == nil {
+			require.NoError(t, json.Unmarshal([]byte(is["value"].(string)), &now))
+			assert.Subset(t, now, fields, was["key"])
+			is["value"] = value
+		}
+	}
+	assert.Equal(t, before, after)
 }
 
 // FuzzDecode checks that a file which is read can be used, and says the same after it was rewritten.

@@ -4,13 +4,12 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/internal/report/peer"
 	leasestate "github.com/consul-vip/consul-vip/lease/state"
 )
 
 // MayPreempt reports whether a member has preempt for an address, or has too many exceptions to tell.
 func MayPreempt(keys *leasestate.State, node, vip string) bool {
-	d := leasestate.Described[peer.Description](keys, node)
+	d := keys.Members[node].Description
 	key, block := "preempt", vip
 	if addr, err := netip.ParseAddr(vip); err == nil && keys.Service(vip) != "" {
 		for _, p := range d.Pools.Defined {
