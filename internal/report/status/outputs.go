@@ -24,7 +24,7 @@ func (s *Snapshot) outputs() Outputs {
 	return o
 }
 
-// GetOutputs adds the outputs to a Snapshot that [Get] has read from the same socket. An older agent answers with an error.
+// GetOutputs adds the outputs to a Snapshot that [Get] has read from the same socket.
 func (s *Snapshot) GetOutputs(ctx context.Context, path string) error {
 	var o Outputs
 	err := request(ctx, path, outputsPath, &o)
