@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // The locks of a group read the same keys, so they usually decide to move at the same moment. Two events are not in the keys:
@@ -23,21 +23,21 @@ const (
 
 // groupState is what a held lock shares with the other locks of its group.
 type groupState struct {
-	served   bool           // the address is bound, so withGroup was called
-	accepted *acceptance    // nil: no release request is accepted
-	due      state.Transfer // the transfer whose delay has ended for a lock of the group
+	served   bool        // the address is bound, so withGroup was called
+	accepted *acceptance // nil: no release request is accepted
+	due      kv.Transfer // the transfer whose delay has ended for a lock of the group
 }
 
 // acceptance is the deletion of a release request, which one lock does for its whole group.
 type acceptance struct {
-	request state.ReleaseRequest
+	request kv.ReleaseRequest
 	done    chan struct{}
 	ok      bool // set before done is closed
 }
 
 // eachOfGroup calls f for every held lock that is placed with c, including c, and wakes it. The caller
 // holds the mutex of contenders.
-func (c *Contender) eachOfGroup(s *state.State, f func(*groupState)) {
+func (c *Contender) eachOfGroup(s *kv.State, f func(*groupState)) {
 	for _, name := range s.Together(c.name) {
 		if other := c.process.contenders.byName[name]; other != nil && other.held {
 			f(&other.group)
@@ -48,7 +48,7 @@ func (c *Contender) eachOfGroup(s *state.State, f func(*groupState)) {
 
 // withGroup adjusts next, the transfer that the keys ask for, so that a served lock moves with its group. A release request
 // that the group has accepted replaces next. If another lock has already waited out the delay of next, this one need not.
-func (c *Contender) withGroup(s *state.State, next state.Transfer) state.Transfer {
+func (c *Contender) withGroup(s *kv.State, next kv.Transfer) kv.Transfer {
 	c.process.contenders.mu.Lock()
 	defer c.process.contenders.mu.Unlock()
 	f := &c.group
@@ -60,7 +60,7 @@ func (c *Contender) withGroup(s *state.State, next state.Transfer) state.Transfe
 		f.accepted = nil
 	}
 	if !next.Equal(f.due) {
-		f.due = state.Transfer{}
+		f.due = kv.Transfer{}
 		return next
 	}
 	next.Delay = min(next.Delay, time.Nanosecond) // not 0, so that transferPending still confirms the lock first
@@ -70,14 +70,14 @@ func (c *Contender) withGroup(s *state.State, next state.Transfer) state.Transfe
 // endGroupDelay ends the delay of a transfer for the whole group, whose locks may have begun to wait at different times. It
 // returns false for a preemption while an address of the group is not bound yet. That lock cannot be transferred, so the
 // others would leave without it, and then come back to it.
-func (c *Contender) endGroupDelay(s *state.State, due state.Transfer) bool {
+func (c *Contender) endGroupDelay(s *kv.State, due kv.Transfer) bool {
 	all := &c.process.contenders
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if due.Delay == 0 || due.Equal(c.group.due) {
 		return true
 	}
-	if errors.Is(due.Reason, state.ErrPreempted) && slices.ContainsFunc(s.Together(c.name), func(name string) bool {
+	if errors.Is(due.Reason, kv.ErrPreempted) && slices.ContainsFunc(s.Together(c.name), func(name string) bool {
 		other := all.byName[name]
 		return other != nil && other.held && !other.group.served
 	}) {
@@ -121,7 +121,7 @@ func (c *Contender) accept(ctx context.Context, index uint64) bool {
 
 // deleteRequests deletes the release requests of these locks as s shows them, and reports whether Consul has confirmed
 // it.
-func (c *Contender) deleteRequests(ctx context.Context, s *state.State, locks []string) bool {
+func (c *Contender) deleteRequests(ctx context.Context, s *kv.State, locks []string) bool {
 	var ops []consul.Op
 	for _, name := range locks[:min(len(locks), acceptBatch)] {
 		key := c.process.keys.Release(name)
@@ -137,7 +137,7 @@ func (c *Contender) deleteRequests(ctx context.Context, s *state.State, locks []
 // joinAcceptance returns the acceptance of the lock's group. If there is none, it begins one for the
 // request at index, and returns the locks whose requests the caller must delete before it calls
 // endAcceptance. It returns nil if s does not have that request any more.
-func (c *Contender) joinAcceptance(s *state.State, index uint64) (a *acceptance, requests []string) {
+func (c *Contender) joinAcceptance(s *kv.State, index uint64) (a *acceptance, requests []string) {
 	c.process.contenders.mu.Lock()
 	defer c.process.contenders.mu.Unlock()
 	a = c.group.accepted
@@ -154,7 +154,7 @@ func (c *Contender) joinAcceptance(s *state.State, index uint64) (a *acceptance,
 }
 
 // endAcceptance tells the group whether Consul has confirmed the deletion.
-func (c *Contender) endAcceptance(s *state.State, a *acceptance, ok bool) {
+func (c *Contender) endAcceptance(s *kv.State, a *acceptance, ok bool) {
 	c.process.contenders.mu.Lock()
 	defer c.process.contenders.mu.Unlock()
 	a.ok = ok

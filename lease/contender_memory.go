@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // ownerMemoryLasts is how long after the latest Close a new Contender still counts as a replacement.
@@ -12,20 +12,20 @@ const ownerMemoryLasts = 10 * time.Second
 // ownerMemory passes the owners that a closed Contender knew to the one that replaces it, as when an interface is created anew.
 // If the lock's key has been erased, nothing else names them. Its times are on the Keeper's clock.
 type ownerMemory struct {
-	byName map[string][]state.Before
+	byName map[string][]kv.Before
 	until  time.Duration
 }
 
 // put remembers the hosts that may have the address according to a lock's last record.
-func (m *ownerMemory) put(name string, last state.Record, now time.Duration) {
+func (m *ownerMemory) put(name string, last kv.Record, now time.Duration) {
 	if now >= m.until {
-		m.byName = map[string][]state.Before{}
+		m.byName = map[string][]kv.Before{}
 	}
 	m.byName[name], m.until = last.Orphaned().PreviousOwners().Without("").All(), now+ownerMemoryLasts
 }
 
 // take returns the owners of a lock, and forgets them.
-func (m *ownerMemory) take(name string, now time.Duration) []state.Before {
+func (m *ownerMemory) take(name string, now time.Duration) []kv.Before {
 	if now >= m.until {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func (b *instance) drain(node string) {
@@ -27,7 +27,7 @@ func TestDrain(t *testing.T) {
 		next.acquired()
 		assert.Zero(t, time.Since(began))
 		err := h.ends(Transferred)
-		assert.ErrorContains(t, err, state.ErrDrained.Error())
+		assert.ErrorContains(t, err, kv.ErrDrained.Error())
 
 		// It stays a member, but it is no successor and takes no lock.
 		h = b.hold()

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // The Reason of an [End] of the kinds LockLost and SessionLost wraps one of these errors.
@@ -48,18 +48,18 @@ type End struct {
 	Paused bool
 	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
 	// it has At, the lock is transferred only after the function has returned.
-	Handover *state.Record
+	Handover *kv.Record
 
 	deferred error // the reason of a transfer that is still to be committed: see deferTransfer
 }
 
 // transferredBy is the end of a hold whose lock was transferred with this record.
-func transferredBy(record state.Record, reason error) End {
+func transferredBy(record kv.Record, reason error) End {
 	return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s: %w", record.Node, reason), Handover: &record}
 }
 
 // deferTransfer is the end of a hold whose lock is transferred only after its function has returned.
-func deferTransfer(record state.Record, reason error) End {
+func deferTransfer(record kv.Record, reason error) End {
 	end := transferredBy(record, reason)
 	end.Handover.At, end.deferred = wallClock(), reason
 	return end
@@ -73,7 +73,7 @@ type Left struct {
 	// Unclean: this host may still use the address. The next owner needs a proof of release.
 	Unclean bool
 	// Contested: another machine, not a member, answers for the address. Set only MAC and Tries.
-	Contested *state.Contested
+	Contested *kv.Contested
 	// SuccessorSilent: the host to which the lock was transferred does not answer. If its process has
 	// not written the record either, the lock is taken back.
 	SuccessorSilent bool

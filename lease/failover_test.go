@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestAMemberPublishesFailover(t *testing.T) {
@@ -84,7 +84,7 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 			lock, began := unfit(true), time.Now()
 			lock.Serving = true
 			h := b.holdLock(lock)
-			assert.Equal(t, state.ParseRecord([]byte(record)), h.acquired().Previous, name)
+			assert.Equal(t, kv.ParseRecord([]byte(record)), h.acquired().Previous, name)
 			assert.Zero(t, time.Since(began), name)
 			_ = h.release("done")
 		})
@@ -94,9 +94,9 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.holdLock(ours).acquired()
-		v := observed{State: &state.State{Members: map[string]state.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
-		for reason, want := range map[string]bool{state.ErrServed.Error(): false, "its successor h3 did not answer": true} {
-			h := &Held{process: b.process, Previous: state.Record{State: state.RecordHandover, From: "h1", Hops: 1, Reason: reason}}
+		v := observed{State: &kv.State{Members: map[string]kv.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
+		for reason, want := range map[string]bool{kv.ErrServed.Error(): false, "its successor h3 did not answer": true} {
+			h := &Held{process: b.process, Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1, Reason: reason}}
 			_, transfers := (&holdLoop{held: h}).standIn(v, &Lock{Name: vip, ServedBy: "h2"})
 			assert.Equal(t, want, transfers, reason)
 		}
@@ -118,10 +118,10 @@ func TestAnUnboundHolderTransfersToTheNodeThatServes(t *testing.T) {
 		next := o.holdLock(serving)
 		got := next.acquired()
 		assert.True(t, got.Previous.Stopped(), "h1 sends no released frame")
-		assert.Equal(t, []state.Before{{Node: "h3"}}, got.Before)
+		assert.Equal(t, []kv.Before{{Node: "h3"}}, got.Before)
 		end := receive(t, ended, "the end of the hold")
 		assert.Equal(t, Transferred, end.Kind)
-		require.ErrorIs(t, end.Reason, state.ErrServed)
+		require.ErrorIs(t, end.Reason, kv.ErrServed)
 		_ = next.release("done")
 		require.NoError(t, o.stop())
 	})
@@ -189,7 +189,7 @@ func TestFreeLeavesTheHolderInTheRecord(t *testing.T) {
 
 		c.h3.process.Free(c.h3.t.Context(), vip, index, assert.AnError)
 		got := c.second.acquired()
-		assert.Equal(t, []state.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.Before, "it needs a proof")
+		assert.Equal(t, []kv.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.Before, "it needs a proof")
 		assert.Empty(t, got.TookFrom)
 		assert.Equal(t, assert.AnError.Error(), got.Previous.Reason)
 		assert.Equal(t, "h1", got.Previous.Unheard.Node)

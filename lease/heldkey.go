@@ -8,7 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // heldKey is the key of a held lock, as this process has last written or seen it. It belongs to the hold.
@@ -37,10 +37,10 @@ func (k *heldKey) verify(v observed) (End, bool) {
 		return End{}, false // ACLs may hide the key
 	case l.Session != k.session.id || l.Record.Session != k.session.id:
 		return k.lost(l), true
-	case l.Record.State == state.RecordHandover && v.History == k.written.history && l.Index > k.written.index:
+	case l.Record.State == kv.RecordHandover && v.History == k.written.history && l.Index > k.written.index:
 		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred, and returned: %s", l.Record.Reason)}, true
-	case v.Pin(k.name) == state.Nobody:
-		return End{Kind: Released, Reason: fmt.Errorf("released: %w", state.ErrNobody)}, true
+	case v.Pin(k.name) == kv.Nobody:
+		return End{Kind: Released, Reason: fmt.Errorf("released: %w", kv.ErrNobody)}, true
 	}
 	k.seen = max(k.seen, v.sent)
 	k.known.advance(v.proved)
@@ -50,7 +50,7 @@ func (k *heldKey) verify(v observed) (End, bool) {
 }
 
 // lost explains why the hold is over, given a key l that is no longer as we wrote it.
-func (k *heldKey) lost(l state.Lock) End {
+func (k *heldKey) lost(l kv.Lock) End {
 	node := k.process.Node()
 	stolen := l.Record.TookFrom == node || (l.Record.Unheard != nil && l.Record.Unheard.Node == node) // or taken back
 	lost := func(how string) End { return End{Kind: LockLost, Reason: fmt.Errorf("%w: %s", ErrLockLost, how)} }
@@ -59,7 +59,7 @@ func (k *heldKey) lost(l state.Lock) End {
 		return End{Kind: Taken, Reason: cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
 	case k.underWay != nil && l.Session == k.underWay.Handover.Session && !followedCrash(l.Record):
 		return *k.underWay
-	case l.Record.State == state.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
+	case l.Record.State == kv.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
 		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
 	case l.Index == 0:
 		return lost("its key was deleted")
@@ -80,7 +80,7 @@ func (k *heldKey) lost(l state.Lock) End {
 }
 
 // followedCrash reports whether the holder in a record got the lock because a session had ended, and not by a transfer.
-func followedCrash(r state.Record) bool {
+func followedCrash(r kv.Record) bool {
 	return r.Moved != nil && r.Moved.Cause == string(cause.DeadProcess)
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Tests of writes that arrive late or twice, and of restored snapshots.
@@ -75,7 +75,7 @@ func TestLateReleaseIsIgnored(t *testing.T) {
 		arrive()
 		synctest.Wait()
 		assert.NotEmpty(t, b.consul.Get(lockKey).Session)
-		assert.Equal(t, state.RecordHeld, b.record().State)
+		assert.Equal(t, kv.RecordHeld, b.record().State)
 		assert.Empty(t, h.lost)
 		h.stops("done")
 	})
@@ -107,7 +107,7 @@ func TestLateTransferIsIgnored(t *testing.T) {
 		arrive()
 		synctest.Wait()
 		assert.Equal(t, "h1", b.record().Node)
-		assert.Equal(t, state.RecordHeld, b.record().State)
+		assert.Equal(t, kv.RecordHeld, b.record().State)
 		assert.Empty(t, h.lost)
 		h.stops("done")
 		_ = next.release("done")
@@ -154,7 +154,7 @@ func TestReleaseLeavesALaterTransfer(t *testing.T) {
 		var once sync.Once
 		b.run(ours, func(_ context.Context, h *Held) Left {
 			h.Bound(0)
-			transferred := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Session: h.session.id}
+			transferred := kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Session: h.session.id}
 			b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 				if unlocks(r) {
 					once.Do(func() { b.consul.Put(lockKey, string(transferred.Encode()), h.session.id) })
@@ -165,7 +165,7 @@ func TestReleaseLeavesALaterTransfer(t *testing.T) {
 		})
 		b.consul.On(nil)
 		assert.NotEmpty(t, b.consul.Get(lockKey).Session)
-		assert.Equal(t, state.RecordHandover, b.record().State)
+		assert.Equal(t, kv.RecordHandover, b.record().State)
 	})
 }
 
@@ -184,7 +184,7 @@ func TestOverwrittenAndUnclean(t *testing.T) {
 		<-serving
 		b.consul.Put(lockKey, "mine", "")
 		require.Equal(t, LockLost, (<-ended).Kind)
-		assert.Equal(t, state.RecordHeld, b.record().State)
+		assert.Equal(t, kv.RecordHeld, b.record().State)
 	})
 }
 
@@ -243,7 +243,7 @@ func TestNextContenderAndAnOldState(t *testing.T) {
 		h.stops("removed")
 		synctest.Wait() // the next query of the watch has been sent
 		b.consul.On(simconsul.Only("/v1/kv/p/", func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }))
-		transferred := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Session: session}
+		transferred := kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Session: session}
 		b.consul.Put(lockKey, string(transferred.Encode()), session) // the last that the watch shows
 		h = b.hold()
 		h.acquired()
@@ -265,7 +265,7 @@ func withDeadSuccessor(b *instance, leave func(stop func()), meanwhile func()) {
 	defer stop()
 	end := b.contender(ours).Hold(ctx, func(ctx context.Context, h *Held) Left {
 		h.Bound(0)
-		member := state.Member{Node: "h2", Session: "s2", VIPs: map[string]int{ours.Name: 100}}
+		member := kv.Member{Node: "h2", Session: "s2", VIPs: map[string]int{ours.Name: 100}}
 		b.consul.Put("p/.members/h2", string(member.Encode()), "s2")
 		time.Sleep(time.Second)
 		leave(stop)
@@ -282,7 +282,7 @@ func TestAStopReleasesALockThatItTookBack(t *testing.T) {
 		withDeadSuccessor(b, func(stop func()) { stop() }, func() {})
 		r := b.record()
 		assert.Empty(t, b.consul.Get(lockKey).Session)
-		assert.Equal(t, []state.Before{{Node: "h2", TTL: ttl.String()}}, r.MayAnswer(), "it may have bound the address")
+		assert.Equal(t, []kv.Before{{Node: "h2", TTL: ttl.String()}}, r.MayAnswer(), "it may have bound the address")
 		require.NotNil(t, r.Unheard)
 		assert.Equal(t, "h2", r.Unheard.Node)
 	})
@@ -302,7 +302,7 @@ func TestADrainedOwnerKeepsALockThatItTookBack(t *testing.T) {
 	bubble(t, func(b *instance) {
 		withDeadSuccessor(b, func(func()) { b.consul.Put("p/.drain/h1", "", "") }, func() {})
 		h := b.hold()
-		assert.Equal(t, []state.Before{{Node: "h2", TTL: ttl.String()}}, h.acquired().Before)
+		assert.Equal(t, []kv.Before{{Node: "h2", TTL: ttl.String()}}, h.acquired().Before)
 		sleep(5 * time.Second)
 		assert.Empty(t, h.lost, "the lock does not go to that host again")
 		h.stops("done")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 	"github.com/consul-vip/consul-vip/internal/lib/stack"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const (
@@ -51,11 +51,11 @@ type holdLoop struct {
 type writeResult struct {
 	sent       time.Duration
 	index      uint64
-	end        *End          // what ends the hold; nil: it goes on
-	record     *state.Record // what was written; nil: nothing, or a transfer
-	refused    bool          // a transfer has not happened, and is to be retried
-	prepared   bool          // Prepare has returned
-	passedOver string        // the session of a successor that did not answer
+	end        *End       // what ends the hold; nil: it goes on
+	record     *kv.Record // what was written; nil: nothing, or a transfer
+	refused    bool       // a transfer has not happened, and is to be retried
+	prepared   bool       // Prepare has returned
+	passedOver string     // the session of a successor that did not answer
 }
 
 // acquired records that our write has acquired the lock at index. sent is when the request that proves it was sent, and took
@@ -154,7 +154,7 @@ func (h *holdLoop) step() {
 // pruneIn is how long after the bind the previous owners are removed from the record.
 func (h *holdLoop) pruneIn() time.Duration {
 	delay := pruneDelay
-	if h.held.Previous.State == state.RecordHandover {
+	if h.held.Previous.State == kv.RecordHandover {
 		delay = pruneSlot
 	}
 	return inSlot(delay)
@@ -199,7 +199,7 @@ func (h *holdLoop) write(v observed, lock *Lock) {
 	}
 	switch standIn, ok := h.standIn(v, lock); {
 	case ok:
-		held.finish(deferTransfer(r.handover(standIn, state.ErrServed), state.ErrServed))
+		held.finish(deferTransfer(r.handover(standIn, kv.ErrServed), kv.ErrServed))
 	case leaving && h.mustPrepare(lock):
 		h.prepare(lock, h.leavingReason())
 	case h.stopping():

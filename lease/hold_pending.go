@@ -3,12 +3,12 @@ package lease
 import (
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // pendingTransfer is a transfer that waits for its delay. It belongs to one goroutine.
 type pendingTransfer struct {
-	state.Transfer
+	kv.Transfer
 	since time.Time
 	timer *time.Timer // runs while there is a transfer that is not due
 	due   bool        // the delay is over
@@ -21,7 +21,7 @@ func stoppedTimer() *time.Timer {
 }
 
 // update starts, restarts or stops the wait, according to the transfer that the keys ask for now.
-func (p *pendingTransfer) update(t state.Transfer) {
+func (p *pendingTransfer) update(t kv.Transfer) {
 	switch {
 	case t.Reason == nil:
 		p.timer.Stop()

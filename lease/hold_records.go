@@ -4,24 +4,24 @@ import (
 	"fmt"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // records makes the records that one hold writes. It belongs to the hold.
 type records struct {
 	held      *Held
-	current   state.Record // as it is in the key, or is about to be
-	committed bool         // current is in the key
+	current   kv.Record // as it is in the key, or is about to be
+	committed bool      // current is in the key
 }
 
 // stolenFrom marks the record as a steal, so that node, if it is alive, can tell that from an unexplained loss of its lock.
 func (r *records) stolenFrom(node string) {
-	r.held.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, state.ReasonHostDead, string(cause.DeadHost)
+	r.held.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, kv.ReasonHostDead, string(cause.DeadHost)
 	r.current.Moved = r.held.Previous.MovedFrom(node, 0)
 }
 
 // previousOwners returns the other hosts that may have the address now.
-func (r *records) previousOwners() state.PreviousOwners {
+func (r *records) previousOwners() kv.PreviousOwners {
 	if !r.held.isBound() {
 		return r.held.Previous.PreviousOwners()
 	}
@@ -31,7 +31,7 @@ func (r *records) previousOwners() state.PreviousOwners {
 
 // knownSilent returns the silent owners for a held record, without the entry for an unknown host. The first owner of every
 // address has that entry, and removing it later would cost a write. An owner that finds a held record probes all hosts anyway.
-func (r *records) knownSilent() []state.Before { return r.previousOwners().Without("").Silent }
+func (r *records) knownSilent() []kv.Before { return r.previousOwners().Without("").Silent }
 
 // namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
 func (r *records) namesTooMany() bool {
@@ -39,7 +39,7 @@ func (r *records) namesTooMany() bool {
 }
 
 // updated is the current record, brought up to date. Once the address is bound, only silent owners may have it too.
-func (r *records) updated(owner state.Owner) state.Record {
+func (r *records) updated(owner kv.Owner) kv.Record {
 	record := r.current
 	record.Owner = owner
 	if r.held.isBound() {
@@ -50,12 +50,12 @@ func (r *records) updated(owner state.Owner) state.Record {
 
 // handover is the record of a transfer while this process serves. Unlike a held record it lists an unknown silent host too,
 // which costs nothing if the successor is ready in time.
-func (r *records) handover(to state.Candidate, reason error) state.Record {
+func (r *records) handover(to kv.Candidate, reason error) kv.Record {
 	held := r.held
 	lock, _ := held.contender.wanted.Get()
 	silent, _ := held.silent.get()
-	record := r.current.Next(state.Record{
-		State: state.RecordHandover, From: held.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
+	record := r.current.Next(kv.Record{
+		State: kv.RecordHandover, From: held.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
 		TTL: held.process.cfg.SessionTTL.String(), Version: held.process.cfg.Version, Nonce: newNonce(),
 		Reason: reason.Error(), Cause: string(cause.Of(reason)),
 	}, silent)
@@ -64,7 +64,7 @@ func (r *records) handover(to state.Candidate, reason error) state.Record {
 }
 
 // afterUnbind is the record of a transfer after this process has unbound the address.
-func (r *records) afterUnbind(to state.Candidate, reason error) state.Record {
+func (r *records) afterUnbind(to kv.Candidate, reason error) kv.Record {
 	record := r.handover(to, reason)
 	record.At = wallClock()
 	return record.Next(record, r.previousOwners())
@@ -72,14 +72,14 @@ func (r *records) afterUnbind(to state.Candidate, reason error) state.Record {
 
 // takenBack is the record of a lock that is taken back from a silent successor. That host may have received our released frame
 // and bound the address after all, so the next owner needs a proof of its release.
-func (r *records) takenBack(v *state.State, handover state.Record, stopping bool) state.Record {
+func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.Record {
 	held := r.held
-	record := state.Record{
-		State: state.RecordReleased, Node: held.process.Node(), At: wallClock(),
+	record := kv.Record{
+		State: kv.RecordReleased, Node: held.process.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
 	if !stopping { // written like a returned lock, which even a drained owner accepts
-		record.State, record.From, record.Hops = state.RecordHandover, held.process.Node(), 1
+		record.State, record.From, record.Hops = kv.RecordHandover, held.process.Node(), 1
 		record.Session, record.TTL, record.Version = held.session.id, handover.TTL, handover.Version
 	}
 	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(held.process.Node()))
@@ -88,9 +88,9 @@ func (r *records) takenBack(v *state.State, handover state.Record, stopping bool
 }
 
 // final is the record with which the lock is released.
-func (r *records) final(reason error, left Left) state.Record {
+func (r *records) final(reason error, left Left) kv.Record {
 	held := r.held
-	if left.clean() && !held.isBound() && held.Previous.State != state.RecordUnknown {
+	if left.clean() && !held.isBound() && held.Previous.State != kv.RecordUnknown {
 		unserved := held.Previous.Unserved()
 		unserved.Unheard = r.current.Unheard // after a steal, no lock must be transferred to the dead host
 		return unserved
@@ -101,14 +101,14 @@ func (r *records) final(reason error, left Left) state.Record {
 	if left.Unclean {
 		previous = own.PreviousOwners()
 	}
-	final := own.Next(state.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause}, previous)
+	final := own.Next(kv.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause}, previous)
 	switch {
 	case left.Contested != nil:
-		final.State, final.Contested = state.RecordContested, held.encounter(*left.Contested, *own.At)
+		final.State, final.Contested = kv.RecordContested, held.encounter(*left.Contested, *own.At)
 	case !held.isBound() || left.Unclean:
 		return own
 	default:
-		final.State, final.Contested = state.RecordReleased, held.contender.stranger.recall(held.process.now())
+		final.State, final.Contested = kv.RecordReleased, held.contender.stranger.recall(held.process.now())
 	}
 	return final
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // preparation records the calls of a lock's Prepare and Kept.
@@ -46,11 +46,11 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 		kind   Kind
 		reason string
 	}{
-		"drained":               {func(b *instance, _ *holdCall) { b.drain("h1") }, false, Transferred, state.ErrDrained.Error()},
+		"drained":               {func(b *instance, _ *holdCall) { b.drain("h1") }, false, Transferred, kv.ErrDrained.Error()},
 		"stopped":               {func(_ *instance, h *holdCall) { h.cancel(assert.AnError) }, false, Transferred, assert.AnError.Error()},
 		"stopped alone":         {func(_ *instance, h *holdCall) { h.cancel(assert.AnError) }, true, Stopped, assert.AnError.Error()},
-		"pinned to nobody":      {func(b *instance, _ *holdCall) { b.consul.Put(pinKey, state.Nobody, "") }, false, Released, state.ErrNobody.Error()},
-		"drained, then stopped": {func(b *instance, h *holdCall) { b.drain("h1"); sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, state.ErrDrained.Error()},
+		"pinned to nobody":      {func(b *instance, _ *holdCall) { b.consul.Put(pinKey, kv.Nobody, "") }, false, Released, kv.ErrNobody.Error()},
+		"drained, then stopped": {func(b *instance, h *holdCall) { b.drain("h1"); sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, kv.ErrDrained.Error()},
 	} {
 		for takes, want := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, time.Hour: 5 * time.Second} {
 			t.Run(name, func(t *testing.T) {

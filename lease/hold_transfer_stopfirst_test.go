@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // stoppingFirst stops a hold of h1, whose function returns the given result after a second. It returns the hold of h2.
@@ -46,7 +46,7 @@ func TestStopFirstTransfersAfterTheUnbind(t *testing.T) {
 	stoppingFirst(t, Left{}, func(end End, next *Held) {
 		assert.Equal(t, Transferred, end.Kind)
 		assert.NotNil(t, end.Handover.At, "the function must not wait for ready")
-		assert.Equal(t, state.RecordHandover, next.Previous.State)
+		assert.Equal(t, kv.RecordHandover, next.Previous.State)
 		assert.NotNil(t, next.Previous.At)
 		assert.Empty(t, next.Before, "no proof is needed")
 	})
@@ -68,7 +68,7 @@ func besideSilentHost(t *testing.T, test func(b *instance, h *holdCall, join fun
 		h.acquired()
 		join := func(node string, priority int) {
 			b.consul.Begin("of-"+node, sessionName)
-			b.consul.Put("p/.members/"+node, string(state.Member{Node: node, VIPs: map[string]int{vip: priority}}.Encode()), "of-"+node)
+			b.consul.Put("p/.members/"+node, string(kv.Member{Node: node, VIPs: map[string]int{vip: priority}}.Encode()), "of-"+node)
 			sleep(time.Second)
 		}
 		join("h9", 1)

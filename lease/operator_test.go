@@ -12,8 +12,8 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/lease/operator"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 func TestOperatorMoves(t *testing.T) {
@@ -22,7 +22,7 @@ func TestOperatorMoves(t *testing.T) {
 		defer closeIdle()
 		out, err := operator.New(consul.New(client, nil), "p").Move(context.Background(), vip, "")
 		require.NoError(t, err)
-		assert.Equal(t, operator.Outcome{VIP: vip, From: "h1", State: state.StatusHeld, Node: "h2"}, out, "no time passes in the bubble")
+		assert.Equal(t, operator.Outcome{VIP: vip, From: "h1", State: kv.StatusHeld, Node: "h2"}, out, "no time passes in the bubble")
 		assert.Equal(t, "h2", string(b.consul.Get("p/"+vip+"/pin").Value))
 		h.ends(Transferred)
 		next.acquired()
@@ -35,9 +35,9 @@ func TestOperatorHandsOver(t *testing.T) {
 		defer closeIdle()
 		out, err := operator.New(consul.New(client, nil), "p").HandOver(context.Background(), vip, "h2")
 		require.NoError(t, err)
-		assert.Equal(t, operator.Outcome{VIP: vip, From: "h1", State: state.StatusHeld, Node: "h2"}, out)
+		assert.Equal(t, operator.Outcome{VIP: vip, From: "h1", State: kv.StatusHeld, Node: "h2"}, out)
 		assert.Nil(t, b.consul.Get(requestKey))
-		require.ErrorIs(t, h.ends(Transferred), state.ErrMoved)
+		require.ErrorIs(t, h.ends(Transferred), kv.ErrMoved)
 		next.acquired()
 	})
 }

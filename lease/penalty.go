@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 var errLinkDown = errors.New("a link of this host went down")
@@ -53,7 +53,7 @@ func (s *penalty) left(now time.Duration) (left time.Duration, ended bool) {
 }
 
 // applyTo ranks a member last while the penalty lasts, except in the spared groups.
-func (s *penalty) applyTo(m state.Member) {
+func (s *penalty) applyTo(m kv.Member) {
 	if !s.active {
 		return
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Free releases a lock in the place of a holder that no longer serves but cannot reach Consul, unless the key has changed
@@ -24,7 +24,7 @@ func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason err
 	if l.Index != index || l.Session == "" || l.Record.Session != l.Session {
 		return
 	}
-	if r := l.Record; r.State == state.RecordHandover && r.From == r.Node { // the holder took the lock back, so it does reach Consul
+	if r := l.Record; r.State == kv.RecordHandover && r.From == r.Node { // the holder took the lock back, so it does reach Consul
 		return
 	}
 	record := l.Record.Orphaned()

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // departureLasts is how long a node gives back the lock of a service that has left it. That covers a handover that was under
@@ -30,7 +30,7 @@ func (a *contenders) recentDepartures(now time.Duration) map[string]departure {
 
 // giveBack notes in the records of free locks that their service has left, unless a member still wants them. Such a lock was
 // released before, as for a failed check. Without the note it would look like that of a service whose agent has stopped.
-func (k *Keeper) giveBack(s *session, v *state.State, departures map[string]departure) {
+func (k *Keeper) giveBack(s *session, v *kv.State, departures map[string]departure) {
 	var g errgroup.Group
 	for name, d := range departures {
 		l := v.Locks[name]

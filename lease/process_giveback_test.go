@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 var errStop = cause.Stop.Errorf("stopped by signal")
@@ -43,8 +43,8 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 		early bool  // h2 has ended its contention before the lock arrives, but its member key does not say so yet
 		why   error // nil: h2 dies
 	}{
-		"it leaves h2 during the takeover": {why: state.ErrServiceLeft},
-		"it has just left h2":              {why: state.ErrServiceLeft, early: true},
+		"it leaves h2 during the takeover": {why: kv.ErrServiceLeft},
+		"it has just left h2":              {why: kv.ErrServiceLeft, early: true},
 		"h2's agent stops":                 {why: errStop},
 		"h2's agent has just stopped":      {why: errStop, early: true},
 		"h2 dies":                          {},
@@ -61,10 +61,10 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 				if tt.early {
 					end(tt.why)
 				}
-				lock.Unfit = state.ErrServiceLeft
+				lock.Unfit = kv.ErrServiceLeft
 				b.contenders[vip].Set(lock)
 				h.ends(Transferred)
-				b.contendUnserved(lock)(state.ErrServiceLeft)
+				b.contendUnserved(lock)(kv.ErrServiceLeft)
 				b.close(vip)
 				sleep(10 * time.Millisecond)
 				require.Equal(b.t, "h2", b.record().Node)
@@ -74,7 +74,7 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 				if !tt.early {
 					end(tt.why)
 				}
-				reserved := !errors.Is(tt.why, state.ErrServiceLeft)
+				reserved := !errors.Is(tt.why, kv.ErrServiceLeft)
 				if reserved {
 					o.process.Leave()
 				}
@@ -99,16 +99,16 @@ func TestAServiceLeavesAFreeLock(t *testing.T) {
 		why                  error
 		otherWants, reserved bool
 	}{
-		"it leaves":                     {why: state.ErrServiceLeft},
+		"it leaves":                     {why: kv.ErrServiceLeft},
 		"the agent stops":               {why: errStop, reserved: true},
-		"another host has it unhealthy": {why: state.ErrServiceLeft, otherWants: true, reserved: true},
+		"another host has it unhealthy": {why: kv.ErrServiceLeft, otherWants: true, reserved: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
-				failed := state.Record{State: state.RecordReleased, Node: "h1", Service: "shop", At: wallClock(), Reason: state.ErrUnfit.Error()}
+				failed := kv.Record{State: kv.RecordReleased, Node: "h1", Service: "shop", At: wallClock(), Reason: kv.ErrUnfit.Error()}
 				b.consul.Put(lockKey, string(failed.Encode()), "")
 				lock := forShop()
-				lock.Unfit, lock.UnfitIneligible = state.ErrUnfit, true
+				lock.Unfit, lock.UnfitIneligible = kv.ErrUnfit, true
 				o := b.second()
 				if tt.otherWants {
 					o.contender(lock)

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestOrphanedLockIsReleased(t *testing.T) {
@@ -22,8 +22,8 @@ func TestOrphanedLockIsReleased(t *testing.T) {
 		sleep(3 * time.Second)
 		p := b.consul.Get("p/10.77.0.101/.lock")
 		assert.Empty(t, p.Session)
-		r := state.ParseRecord(p.Value)
-		assert.Equal(t, state.RecordHeld, r.State, "the previous owner may still serve")
+		r := kv.ParseRecord(p.Value)
+		assert.Equal(t, kv.RecordHeld, r.State, "the previous owner may still serve")
 		assert.Equal(t, "h2", r.Node)
 		h.stops("done")
 	})
@@ -114,7 +114,7 @@ func TestWhatDelaysForgettingAMember(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
-				formerAfter := func(d time.Duration) map[string]state.Former {
+				formerAfter := func(d time.Duration) map[string]kv.Former {
 					sleep(d)
 					s, _ := b.process.State()
 					return s.Former
@@ -131,8 +131,8 @@ func TestWhatDelaysForgettingAMember(t *testing.T) {
 }
 
 func TestAFormerMemberIsLeftToItsSegment(t *testing.T) {
-	with := func(lock string) state.Member { return state.Member{VIPs: map[string]int{lock: 100}} }
-	s := &state.State{Members: map[string]state.Member{"h1": with("a"), "h2": with("b")}}
+	with := func(lock string) kv.Member { return kv.Member{VIPs: map[string]int{lock: 100}} }
+	s := &kv.State{Members: map[string]kv.Member{"h1": with("a"), "h2": with("b")}}
 	assert.True(t, wouldHear(s, "h1", with("a")))
 	assert.False(t, wouldHear(s, "h1", with("b")))
 	assert.True(t, wouldHear(s, "h1", with("c")), "nobody is left there")
@@ -141,6 +141,6 @@ func TestAFormerMemberIsLeftToItsSegment(t *testing.T) {
 func TestALockThatWasGivenAwayIsNoOrphan(t *testing.T) {
 	all := contenders{orphans: map[string]bool{}}
 	all.endOrphan("a", writeID{index: 8})
-	assert.False(t, all.beginOrphan(&state.State{Index: 7}, "a"), "this State does not show the release")
-	assert.True(t, all.beginOrphan(&state.State{Index: 8}, "a"))
+	assert.False(t, all.beginOrphan(&kv.State{Index: 7}, "a"), "this State does not show the release")
+	assert.True(t, all.beginOrphan(&kv.State{Index: 8}, "a"))
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // watchWatchdog is the watchdog period of the watch. A query and the pause after its failure take 10 s at most.
@@ -15,20 +15,20 @@ const watchWatchdog = 20 * time.Second
 
 // observed is a State and what it proves. Times are on the Keeper's clock. The State is nil before the first answer.
 type observed struct {
-	*state.State
+	*kv.State
 	sent   time.Duration // when the query was sent
 	known  time.Duration // when a change that the State shows was last known to be current
 	proved time.Duration // when the last consistent read was sent: this query or an earlier one
 }
 
-// writeID identifies a write to a key. Indexes compare only within one [state.State].History.
+// writeID identifies a write to a key. Indexes compare only within one [kv.State].History.
 type writeID struct {
 	history uint64 // of the State
 	index   uint64 // the key's ModifyIndex
 }
 
 // shownBy reports whether s is new enough to show the write at m.
-func (m writeID) shownBy(s *state.State) bool {
+func (m writeID) shownBy(s *kv.State) bool {
 	return s.History > m.history || (s.History == m.history && s.Index >= m.index)
 }
 
@@ -112,7 +112,7 @@ func (k *Keeper) askLeader(since time.Duration) {
 // readLock returns a lock from a consistent read that was sent after this call began. The watch's read serves all
 // callers, so a failed transaction of many locks costs one request. If the watch has no answer for the session's TTL,
 // the key is read alone. The error is the cause of ctx, or says why the key could not be read.
-func (k *Keeper) readLock(ctx context.Context, name string) (l state.Lock, sent time.Duration, err error) {
+func (k *Keeper) readLock(ctx context.Context, name string) (l kv.Lock, sent time.Duration, err error) {
 	since, timeout := k.now(), time.NewTimer(k.cfg.SessionTTL)
 	defer timeout.Stop()
 	for {
@@ -120,7 +120,7 @@ func (k *Keeper) readLock(ctx context.Context, name string) (l state.Lock, sent 
 		if v.State != nil && v.proved >= since {
 			l, exists := v.Locks[name]
 			if !exists && v.Filtered {
-				return state.Lock{}, 0, fmt.Errorf("reading %s: %w", k.keys.Lock(name), consul.ErrFiltered)
+				return kv.Lock{}, 0, fmt.Errorf("reading %s: %w", k.keys.Lock(name), consul.ErrFiltered)
 			}
 			return l, v.proved, nil
 		}
@@ -132,7 +132,7 @@ func (k *Keeper) readLock(ctx context.Context, name string) (l state.Lock, sent 
 			l, err = k.consul.ReadLock(ctx, k.keys.Lock(name))
 			return l, sent, err
 		case <-ctx.Done():
-			return state.Lock{}, 0, context.Cause(ctx)
+			return kv.Lock{}, 0, context.Cause(ctx)
 		}
 	}
 }

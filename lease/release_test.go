@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const (
@@ -35,7 +35,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 		b.consul.Put(requestKey, "h1\n", "")
 		got := next.acquired()
 		assert.Zero(t, time.Since(began))
-		assert.Equal(t, state.RecordHandover, got.Previous.State)
+		assert.Equal(t, kv.RecordHandover, got.Previous.State)
 		err := h.ends(Transferred)
 		assert.ErrorContains(t, err, "requested")
 		assert.Nil(t, b.consul.Get(requestKey))
@@ -71,8 +71,8 @@ func TestReleaseRequestWithoutSuccessor(t *testing.T) {
 		assert.Nil(t, b.consul.Get(requestKey))
 		p := b.consul.Get(lockKey)
 		assert.Empty(t, p.Session)
-		assert.Equal(t, state.RecordReleased, state.ParseRecord(p.Value).State)
-		assert.Contains(t, state.ParseRecord(p.Value).Reason, "requested")
+		assert.Equal(t, kv.RecordReleased, kv.ParseRecord(p.Value).State)
+		assert.Contains(t, kv.ParseRecord(p.Value).Reason, "requested")
 
 		h = b.hold()
 		sleep(holdOffTime - time.Millisecond)
@@ -151,7 +151,7 @@ func TestReleaseRequestWaitsUntilItIsServed(t *testing.T) {
 		b.consul.Put(requestKey, "h1", "")
 		h := b.hold()
 		h.ends(Released) // "the request was written before the lock was held")
-		assert.Equal(t, state.RecordReleased, b.record().State)
+		assert.Equal(t, kv.RecordReleased, b.record().State)
 	})
 }
 
@@ -228,7 +228,7 @@ func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
 		b.consul.Put(requestKey, "h1", "")
 		h.ends(Released)
 		got := next.acquired()
-		assert.Equal(t, state.RecordReleased, got.Previous.State)
+		assert.Equal(t, kv.RecordReleased, got.Previous.State)
 		b.consul.On(nil)
 	})
 }
@@ -239,7 +239,7 @@ func TestPinnedToNobody(t *testing.T) {
 		b.consul.Put(pinKey, "-\n", "")
 		err := h.ends(Released)
 		assert.Zero(t, time.Since(before))
-		assert.Equal(t, state.RecordReleased, b.record().State)
+		assert.Equal(t, kv.RecordReleased, b.record().State)
 		assert.Equal(t, err.Error(), b.record().Reason)
 		assert.Empty(t, b.consul.Get(lockKey).Session)
 
@@ -269,10 +269,10 @@ func TestPinnedToNobodyBeforeItIsServed(t *testing.T) {
 		b.consul.Put(lockKey, `{"state":"held","node":"h2","mac":"02:00:00:00:00:02"}`, "")
 		asking, ended := b.holdUnserved()
 		<-asking
-		b.consul.Put(pinKey, state.Nobody, "")
+		b.consul.Put(pinKey, kv.Nobody, "")
 		require.Equal(t, Released, (<-ended).Kind)
 		assert.Empty(t, b.consul.Get(lockKey).Session)
-		assert.Equal(t, state.RecordHeld, b.record().State)
+		assert.Equal(t, kv.RecordHeld, b.record().State)
 		assert.Equal(t, "h2", b.record().Node)
 	})
 }
@@ -281,10 +281,10 @@ func TestUncleanReleaseOnRequest(t *testing.T) {
 	bubble(t, func(b *instance) {
 		served, ended := b.holdUntil(Left{Unclean: true})
 		<-served
-		b.consul.Put(pinKey, state.Nobody, "")
+		b.consul.Put(pinKey, kv.Nobody, "")
 		require.False(t, (<-ended).Clean)
 		assert.Empty(t, b.consul.Get(lockKey).Session)
-		assert.Equal(t, state.RecordHeld, b.record().State)
+		assert.Equal(t, kv.RecordHeld, b.record().State)
 	})
 }
 
@@ -292,14 +292,14 @@ func TestIneligibilityIsLoggedOnce(t *testing.T) {
 	var out bytes.Buffer
 	c := waiter{Contender: &Contender{log: hclog.New(&hclog.LoggerOptions{Output: &out})}}
 	for range 3 {
-		c.logIneligible(state.ErrDrained, 0)
+		c.logIneligible(kv.ErrDrained, 0)
 	}
 	c.logIneligible(nil, 0)
 	c.logIneligible(nil, 0)
-	c.logIneligible(state.ErrNobody, 0)
-	assert.Equal(t, 1, strings.Count(out.String(), state.ErrDrained.Error()))
+	c.logIneligible(kv.ErrNobody, 0)
+	assert.Equal(t, 1, strings.Count(out.String(), kv.ErrDrained.Error()))
 	assert.Equal(t, 1, strings.Count(out.String(), "again"))
-	assert.Equal(t, 1, strings.Count(out.String(), state.ErrNobody.Error()))
+	assert.Equal(t, 1, strings.Count(out.String(), kv.ErrNobody.Error()))
 }
 
 // h1 leaves a lock to others for a while. Once one of them has had it, h1 may be its successor.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Margin is the time between the hold deadline and the end of the session's TTL.
@@ -54,7 +54,7 @@ func newSession(id string, ttl, sent time.Duration) *session {
 func (s *session) joinWaitEnd() time.Duration { return time.Duration(s.joinWaitUntil.Load()) }
 
 // extendJoinWait restarts the wait if a member has joined during it, so that all members begin to acquire at the same time.
-func (s *session) extendJoinWait(before, after *state.State, now time.Duration) {
+func (s *session) extendJoinWait(before, after *kv.State, now time.Duration) {
 	if before == nil || now >= s.joinWaitEnd() {
 		return
 	}

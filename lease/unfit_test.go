@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // unfit is the lock of an agent whose service is dead.
@@ -29,7 +29,7 @@ func TestUnfitOwnerTransfers(t *testing.T) {
 			b.contenders[vip].Set(unfit(release))
 			next.acquired()
 			assert.Less(t, time.Since(began), 100*time.Millisecond)
-			assert.ErrorContains(t, h.ends(Transferred), state.ErrUnfit.Error())
+			assert.ErrorContains(t, h.ends(Transferred), kv.ErrUnfit.Error())
 
 			// It takes nothing back, whatever its priority, until it is fit.
 			better := unfit(release)
@@ -99,7 +99,7 @@ func TestNobodyIsFitAndNobodyMayHaveIt(t *testing.T) {
 		o.contenders[vip].Set(unfit(true))
 		settle()
 		b.contenders[vip].Set(unfit(true))
-		assert.ErrorContains(t, h.ends(Released), state.ErrUnfit.Error())
+		assert.ErrorContains(t, h.ends(Released), kv.ErrUnfit.Error())
 		h = b.holdLock(unfit(true))
 		settle()
 		require.Empty(t, h.held)
@@ -139,6 +139,6 @@ func TestADrainedOwnerWaitsForAFitMember(t *testing.T) {
 		require.Empty(t, h.lost)
 		o.contenders[vip].Set(ours)
 		next.acquired()
-		assert.ErrorIs(t, h.ends(Transferred), state.ErrDrained)
+		assert.ErrorIs(t, h.ends(Transferred), kv.ErrDrained)
 	})
 }

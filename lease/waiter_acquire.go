@@ -7,24 +7,24 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // newHold prepares a hold and its first record, which follows previous. It writes nothing.
-func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lock) *holdLoop {
+func (w *waiter) newHold(v observed, s *session, previous kv.Record, lock *Lock) *holdLoop {
 	k := w.process
-	record := previous.Next(state.Record{
-		State: state.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
+	record := previous.Next(kv.Record{
+		State: kv.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
 		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Keep: lock.keepValue(""), Moved: previous.MovedFrom("", 0),
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	record.Service = lock.Service
 	vacant := previous.Stopped() && previous.At != nil && time.Since(*previous.At) > vacantAfter
-	if previous.State == state.RecordContested && previous.Contested.Backoff() > 0 && lock.AwaitStranger != nil {
+	if previous.State == kv.RecordContested && previous.Contested.Backoff() > 0 && lock.AwaitStranger != nil {
 		vacant = true // the stranger may just have left it to another machine
 	}
 	if vacant && len(record.Before) == 0 {
-		record.Before = []state.Before{{}} // the takeover has to probe, so the address does not count as served yet
+		record.Before = []kv.Before{{}} // the takeover has to probe, so the address does not count as served yet
 	}
 	held := &Held{
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
@@ -39,7 +39,7 @@ func (w *waiter) newHold(v observed, s *session, previous state.Record, lock *Lo
 //
 // With thousands of locks, the write may be queued for seconds. It is dropped if the key changes meanwhile, because a
 // refused write costs Consul as much as a committed one.
-func (w *waiter) tryAcquire(ctx context.Context, s *session, l state.Lock, h *holdLoop) (*holdLoop, time.Duration) {
+func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, h *holdLoop) (*holdLoop, time.Duration) {
 	k := w.process
 	began, queued := k.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
 	sent, changed := began, false
@@ -96,7 +96,7 @@ func (w *waiter) readBack(ctx context.Context, s *session, h *holdLoop, wrote ti
 // underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and
 // its record is written while the previous owner is awaited. Any other comes from a write whose answer was lost, or from
 // another program, and is acquired again by a write of our own.
-func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock, ineligible error) (*holdLoop, time.Duration) {
+func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l kv.Lock, lock *Lock, ineligible error) (*holdLoop, time.Duration) {
 	returned := l.Record.Hops > 0 && l.Record.At != nil // by a member that could not take it
 	switch {
 	case ineligible == nil && w.stoleUnanswered(v, s, l):
@@ -125,7 +125,7 @@ func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l 
 
 // forward passes on a lock that was transferred to this process although it is ineligible: back to its owner, which
 // still serves, or to another member, or to nobody. A lock is forwarded only once.
-func (w *waiter) forward(ctx context.Context, v observed, s *session, l state.Lock, why error) {
+func (w *waiter) forward(ctx context.Context, v observed, s *session, l kv.Lock, why error) {
 	k := w.process
 	record, to := w.forwardTo(v.State, l.Record, why)
 	w.log.Warn("cannot take the lock, forwarding it", "to", record.Node, "reason", why)
@@ -142,15 +142,15 @@ func (w *waiter) forward(ctx context.Context, v observed, s *session, l state.Lo
 
 // forwardTo returns the record with which to forward a lock, and the session that gets it; empty: none. The owner still waits
 // for a ready frame with its nonce, so a third member gets the same nonce. A return to the owner needs no frames.
-func (w *waiter) forwardTo(v *state.State, r state.Record, why error) (record state.Record, session string) {
+func (w *waiter) forwardTo(v *kv.State, r kv.Record, why error) (record kv.Record, session string) {
 	sender, alive := v.Members[r.From]
 	_, contends := sender.VIPs[w.name]
 	switch {
 	case !r.TransferredTo(w.process.Node()) || r.Hops > 0:
 		return r.Unserved(), ""
 	case r.At == nil && alive && contends:
-		return r.Next(state.Record{
-			State: state.RecordHandover, From: w.process.Node(), Node: r.From, Session: sender.Session, TTL: r.TTL, Version: w.process.cfg.Version,
+		return r.Next(kv.Record{
+			State: kv.RecordHandover, From: w.process.Node(), Node: r.From, Session: sender.Session, TTL: r.TTL, Version: w.process.cfg.Version,
 			Hops: r.Hops + 1, At: wallClock(), Reason: fmt.Sprintf("%s cannot take it: %s", w.process.Node(), why), Cause: r.Cause,
 		}, r.PreviousOwners().Without(r.From)), sender.Session
 	}

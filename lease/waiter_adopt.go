@@ -1,7 +1,7 @@
 package lease
 
 import (
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // holdAdopted returns a hold if the previous process held the lock, and otherwise nil. It ignores eligibility, which only
@@ -25,8 +25,8 @@ func (w *waiter) holdAdopted(lock *Lock) *holdLoop {
 }
 
 // continues reports whether the previous process had finished its takeover of the lock l, with the settings that apply now.
-func continues(l state.Lock, want *Lock) bool {
+func continues(l kv.Lock, want *Lock) bool {
 	r := l.Record
-	return r.State == state.RecordHeld && r.Session == l.Session && r.At == nil && len(r.Before) == 0 &&
+	return r.State == kv.RecordHeld && r.Session == l.Session && r.At == nil && len(r.Before) == 0 &&
 		r.Unbound == want.Unbound && r.Service == want.Service
 }

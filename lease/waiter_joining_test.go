@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // An owner that exits for a conflict releases its lock, and deletes its member key a moment later. Whenever a better placed
@@ -29,7 +29,7 @@ func TestAMemberJoinsDuringAConflict(t *testing.T) {
 					owner.run(with(10), func(_ context.Context, h *Held) Left {
 						h.Bound(0)
 						time.Sleep(time.Until(release))
-						return Left{Reason: errors.New("a conflict"), Contested: &state.Contested{MAC: "02:00:00:00:ff:01"}}
+						return Left{Reason: errors.New("a conflict"), Contested: &kv.Contested{MAC: "02:00:00:00:ff:01"}}
 					})
 					time.Sleep(exit)
 					owner.process.Leave()

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // resumeTime is the least time that a keeper gets to acquire its lock again after a severe outage.
@@ -13,12 +13,12 @@ const resumeTime = 10 * time.Second
 
 // resumes reports whether the lock l is free while this process serves its address. It then acquires the lock regardless of
 // ranking, pins and drains. Any other host would interrupt the traffic, and this one can hand the address over afterwards.
-func (w *waiter) resumes(l state.Lock, lock *Lock) bool {
+func (w *waiter) resumes(l kv.Lock, lock *Lock) bool {
 	return l.Session == "" && lock.ineligible() == nil && (lock.Serving || l.AllowsKeeping(w.process.Node(), lock.Keeping))
 }
 
 // resume acquires the lock of a kept address.
-func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Lock, lock *Lock) (*holdLoop, time.Duration) {
+func (w *waiter) resume(ctx context.Context, v observed, s *session, l kv.Lock, lock *Lock) (*holdLoop, time.Duration) {
 	previous := w.assumedRecord(v.State, l)
 	if lock.Keeping != "" && previous.Keep == lock.Keeping {
 		previous.At, previous.Reason, previous.Cause = wallClock(), "kept through an outage of Consul", string(cause.Outage)
@@ -29,10 +29,10 @@ func (w *waiter) resume(ctx context.Context, v observed, s *session, l state.Loc
 // leftToKeeper returns until when a free lock is left to its previous owner, which may have kept the address through an
 // outage. We wait only if the outage was severe for this process too; otherwise the owner has probably failed by itself. The
 // wait is capped, so that occasional failed requests cannot prolong it for ever.
-func (w *waiter) leftToKeeper(s *session, r state.Record) time.Duration {
+func (w *waiter) leftToKeeper(s *session, r kv.Record) time.Duration {
 	ends := w.process.contact.getOutage().severeEnds
 	switch {
-	case r.State != state.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.process.Node() || ends <= w.free.from:
+	case r.State != kv.RecordHeld || r.Keep == "" || r.At != nil || r.Node == w.process.Node() || ends <= w.free.from:
 		return 0
 	case w.free.keeperGone != 0:
 		return w.free.keeperGone
@@ -51,7 +51,7 @@ func (w *waiter) leftToStandIn(s *session, lock *Lock) time.Duration {
 
 // awaitKeeper asks whether the owner to which a free lock is left still serves the address. It returns when to ask
 // again, or 0 if the wait is over. Members that are further back in line ask less often.
-func (w *waiter) awaitKeeper(ctx context.Context, v *state.State, s *session, r state.Record, lock *Lock) time.Duration {
+func (w *waiter) awaitKeeper(ctx context.Context, v *kv.State, s *session, r kv.Record, lock *Lock) time.Duration {
 	now, until := w.process.now(), w.leftToKeeper(s, r)
 	if now >= until {
 		return 0

@@ -5,14 +5,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // h2 owns the address when a snapshot brings back h1's record, whose session then ends.
 func TestAnOwnerThatASnapshotErasedIsProbed(t *testing.T) {
-	heldBy := func(node string) state.Record { return state.Record{State: state.RecordHeld, Node: node} }
+	heldBy := func(node string) kv.Record { return kv.Record{State: kv.RecordHeld, Node: node} }
 	var r rollback
-	var last state.Record
+	var last kv.Record
 	for _, step := range []struct {
 		what            string
 		restored, index uint64
@@ -25,8 +25,8 @@ func TestAnOwnerThatASnapshotErasedIsProbed(t *testing.T) {
 		{"its session ends", 50, 51, "h1", []string{"h1", "h2"}},
 		{"another host has taken over", 50, 52, "h3", []string{"h3"}},
 	} {
-		l := state.Lock{Record: heldBy(step.holder), Index: step.index}
-		r.see(&state.State{Restored: step.restored}, l, last)
+		l := kv.Lock{Record: heldBy(step.holder), Index: step.index}
+		r.see(&kv.State{Restored: step.restored}, l, last)
 		last = r.addTo(l.Record)
 		var probed []string
 		for _, b := range last.MayAnswer() {

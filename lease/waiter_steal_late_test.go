@@ -14,7 +14,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Consul commits a steal although its connection breaks. The commit may also come long after the break.
@@ -32,7 +32,7 @@ func TestAStealWhoseAnswerIsLost(t *testing.T) {
 				assert.Equal(t, gather+late, time.Since(began))
 				assert.Equal(t, "h1", got.TookFrom)
 				assert.False(t, got.Answered)
-				assert.Equal(t, []state.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.Before, "nobody unknown")
+				assert.Equal(t, []kv.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.Before, "nobody unknown")
 				assert.Equal(t, gather+late, got.Committed)
 				c.owner.ends(Taken)
 				sleep(time.Minute)
@@ -82,7 +82,7 @@ func TestAStealInARestoredSnapshot(t *testing.T) {
 		got := c.second.acquired()
 		assert.Equal(t, "h1", got.TookFrom)
 		assert.False(t, got.Answered)
-		assert.Contains(t, got.Before, state.Before{}, "somebody unknown")
+		assert.Contains(t, got.Before, kv.Before{}, "somebody unknown")
 		synctest.Wait()
 		assert.Equal(t, "h1", c.h1.record().TookFrom)
 	})

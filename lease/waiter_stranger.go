@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // strangerAskers is how many members ask a stranger during a back-off. The second one covers for a first one that is dead.
@@ -12,7 +12,7 @@ const strangerAskers = 2
 
 // followStranger ends the back-off from the free lock l when its stranger has fallen silent. That proves nothing: it only lets
 // the takeover begin. It returns when to call it again, if nothing changes.
-func (w *waiter) followStranger(ctx context.Context, v *state.State, l state.Lock, lock *Lock) time.Duration {
+func (w *waiter) followStranger(ctx context.Context, v *kv.State, l kv.Lock, lock *Lock) time.Duration {
 	now, backoff := w.process.now(), w.backoff(v, l)
 	if backoff == 0 || now >= w.free.from+backoff || lock.AwaitStranger == nil || lock.Remote {
 		return idleRecheck
@@ -73,13 +73,13 @@ const (
 // never, and each try costs writes and log lines.
 type earlyTries struct {
 	mac       string
-	since     time.Time // see [state.Contested]
+	since     time.Time // see [kv.Contested]
 	count     int
 	notBefore time.Duration // on the Keeper's clock
 }
 
 // meet starts anew if c is another conflict.
-func (e *earlyTries) meet(c *state.Contested) {
+func (e *earlyTries) meet(c *kv.Contested) {
 	if e.mac != c.MAC || !e.since.Equal(c.Since) {
 		*e = earlyTries{mac: c.MAC, since: c.Since}
 	}

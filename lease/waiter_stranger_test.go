@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestASilentStrangerEndsTheBackoff(t *testing.T) {
@@ -45,7 +45,7 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 						waits = append(waits, time.Since(began).Round(s))
 						assert.False(b.t, asking, "the question outlasts the wait")
 						assert.True(b.t, h.Vacant, "another machine may have replaced the stranger")
-						return Left{Reason: assert.AnError, Contested: &state.Contested{MAC: stranger, Tries: h.Contested.Tries + 1}}
+						return Left{Reason: assert.AnError, Contested: &kv.Contested{MAC: stranger, Tries: h.Contested.Tries + 1}}
 					})
 				}
 				assert.Equal(b.t, tt.waits, waits)
@@ -56,7 +56,7 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 
 func TestEarlyTriesCountForOneConflict(t *testing.T) {
 	var e earlyTries
-	for _, c := range []state.Contested{{MAC: stranger}, {MAC: stranger, Since: time.Now()}, {MAC: "02:00:00:00:00:67"}} {
+	for _, c := range []kv.Contested{{MAC: stranger}, {MAC: stranger, Since: time.Now()}, {MAC: "02:00:00:00:00:67"}} {
 		e.meet(&c)
 		assert.True(t, e.take(false, 0), "the first try in %v", c)
 		e.meet(&c)

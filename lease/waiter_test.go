@@ -8,33 +8,33 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 	const serving = -1
 	for name, test := range map[string]struct {
-		state    state.RecordState
+		state    kv.RecordState
 		age      time.Duration
 		restored bool
-		want     []state.Before
+		want     []kv.Before
 		vacant   bool
 	}{
-		"transferred just now":        {state.RecordHandover, 0, false, nil, false},
-		"transferred long ago":        {state.RecordHandover, time.Minute, false, nil, true},
-		"released long ago":           {state.RecordReleased, time.Minute, false, nil, true},
-		"transferred, and restored":   {state.RecordHandover, 0, true, []state.Before{{}}, false},
-		"in a handover":               {state.RecordHandover, serving, false, []state.Before{{Node: "h2"}}, false},
-		"in a handover, and restored": {state.RecordHandover, serving, true, []state.Before{{Node: "h2"}, {}}, false},
-		"released just now":           {state.RecordReleased, 0, false, nil, false},
-		"released, and restored":      {state.RecordReleased, 0, true, []state.Before{{}}, false},
+		"transferred just now":        {kv.RecordHandover, 0, false, nil, false},
+		"transferred long ago":        {kv.RecordHandover, time.Minute, false, nil, true},
+		"released long ago":           {kv.RecordReleased, time.Minute, false, nil, true},
+		"transferred, and restored":   {kv.RecordHandover, 0, true, []kv.Before{{}}, false},
+		"in a handover":               {kv.RecordHandover, serving, false, []kv.Before{{Node: "h2"}}, false},
+		"in a handover, and restored": {kv.RecordHandover, serving, true, []kv.Before{{Node: "h2"}, {}}, false},
+		"released just now":           {kv.RecordReleased, 0, false, nil, false},
+		"released, and restored":      {kv.RecordReleased, 0, true, []kv.Before{{}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				b.process.Contend(ours) // else a lock under the session would be an orphan
 				sleep(2 * time.Second)
-				r := state.Record{State: test.state, Node: "h2"}
-				if test.state == state.RecordHandover {
+				r := kv.Record{State: test.state, Node: "h2"}
+				if test.state == kv.RecordHandover {
 					r.From, r.Node, r.Session = "h2", "h1", b.session("h1")
 				}
 				if test.age != serving {

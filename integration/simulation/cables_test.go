@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // pullCable pulls a host's only cable, which also carries Consul.
@@ -109,7 +109,7 @@ func TestSuccessorThatHasNotWrittenIsChecked(t *testing.T) {
 			time.Sleep(sec)
 			unpin()
 			time.Sleep(sec)
-			assert.Equal(t, state.RecordHandover, s.ledger.lock(s.keys.Lock(s.addr.String())).Record.State)
+			assert.Equal(t, kv.RecordHandover, s.ledger.lock(s.keys.Lock(s.addr.String())).Record.State)
 			defer s.pullCable(successor)()
 			assert.True(t, eventually(sec, s.ownerHoldsLock), "nobody has stolen the lock")
 		})

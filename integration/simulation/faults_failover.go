@@ -9,7 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // failoverKinds are the cases of on_outage = "failover". They are outages like those of "keep".
@@ -138,7 +138,7 @@ func outageForStandby(c *cluster, f fault) func() {
 	}
 	c.judge.then(f, availability.Handover, nil)
 	defer c.judge.then(f, availability.Handover, nil)
-	defer c.written(c.keys.Pin(addr.String()), state.Nobody)()
+	defer c.written(c.keys.Pin(addr.String()), kv.Nobody)()
 	bound := c.bindsWithin(keepsAfter, addr, standby)
 	c.expect(!bound, "%s has brought up %s, which an operator has taken down", standby.name, addr)
 	return nil

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // operatorFaults are what operators and their services do.
@@ -38,11 +38,11 @@ func moveWithoutPin(c *cluster, f fault) func() {
 	if pair == nil {
 		return nil
 	}
-	return c.written(c.keys.Release(c.addrs[f.addr].String()), state.RequestTo(state.ParseRecord(pair.Value).Node, c.at(f).name))
+	return c.written(c.keys.Release(c.addrs[f.addr].String()), kv.RequestTo(kv.ParseRecord(pair.Value).Node, c.at(f).name))
 }
 
 func releaseAndHold(c *cluster, f fault) func() {
-	return c.written(c.keys.Pin(c.addrs[f.addr].String()), state.Nobody)
+	return c.written(c.keys.Pin(c.addrs[f.addr].String()), kv.Nobody)
 }
 
 func release(c *cluster, f fault) func() {
@@ -50,7 +50,7 @@ func release(c *cluster, f fault) func() {
 	if pair == nil {
 		return nil
 	}
-	return c.written(c.keys.Release(c.addrs[f.addr].String()), state.ParseRecord(pair.Value).Node)
+	return c.written(c.keys.Release(c.addrs[f.addr].String()), kv.ParseRecord(pair.Value).Node)
 }
 
 func drain(c *cluster, f fault) func() { return c.written(c.keys.Drain(c.at(f).name), "") }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // silenceFaults are the faults of which other stations only see that a machine does not
@@ -82,7 +82,7 @@ func switchStalls(c *cluster, _ fault) func() {
 // lock of an address, and reports whether that was so.
 func (c *cluster) stallUntilTaken(owner *host, f fault) bool {
 	taken := c.ledger.changes.watch(func(change simconsul.Change) bool {
-		return change.Key == c.lockKey(f) && change.New != nil && state.ParseRecord(change.New.Value).TookFrom == owner.name
+		return change.Key == c.lockKey(f) && change.New != nil && kv.ParseRecord(change.New.Value).TookFrom == owner.name
 	})
 	defer taken.stop()
 	c.judge.then(f, availability.DeadLink, owner)
@@ -195,7 +195,7 @@ func ownChanged(c *cluster, f fault) func() {
 func crashInTransfer(c *cluster, f fault) func() {
 	draw := f.rand()
 	transfer := c.ledger.changes.watch(func(change simconsul.Change) bool {
-		return change.New != nil && change.New.Session != "" && state.ParseRecord(change.New.Value).State == state.RecordHandover
+		return change.New != nil && change.New.Session != "" && kv.ParseRecord(change.New.Value).State == kv.RecordHandover
 	})
 	defer transfer.stop()
 	unpin := move(c, f)
@@ -205,7 +205,7 @@ func crashInTransfer(c *cluster, f fault) func() {
 		return nil
 	}
 	time.Sleep(time.Duration(draw.Int64N(int64(pick(draw, ms, 20*ms, 300*ms)))))
-	record := state.ParseRecord(change.New.Value)
+	record := kv.ParseRecord(change.New.Value)
 	c.judge.then(f, availability.DeadHost, nil)
 	restore := c.powerOff(c.named(pick(draw, record.From, record.Node)))
 	return func() {

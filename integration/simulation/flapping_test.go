@@ -11,7 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // inFlappingVariants runs a test with three hosts for each when_none_fit, with one address and with a group of two.
@@ -95,7 +95,7 @@ func TestOperatorMayChooseAFlappingHost(t *testing.T) {
 	for name, send := range map[string]func(s script, from, to *host){
 		"drain": func(s script, _, to *host) { s.moveTo(to) },
 		"move": func(s script, from, to *host) {
-			defer s.written(s.keys.Release(s.addr.String()), state.RequestTo(from.name, to.name))()
+			defer s.written(s.keys.Release(s.addr.String()), kv.RequestTo(from.name, to.name))()
 			time.Sleep(5 * sec)
 		},
 	} {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // groupFaults are reloads that make, change and dissolve groups.
@@ -104,7 +104,7 @@ func (c *cluster) groupOf(addr netip.Addr) []netip.Addr {
 func (c *cluster) pinOf(addr netip.Addr) string {
 	for _, one := range slices.Insert(c.groupOf(addr), 0, addr) {
 		if pair := c.consul.Get(c.keys.Pin(one.String())); pair != nil {
-			if pin := strings.TrimSpace(string(pair.Value)); one == addr || pin != state.Nobody {
+			if pin := strings.TrimSpace(string(pair.Value)); one == addr || pin != kv.Nobody {
 				return pin
 			}
 		}

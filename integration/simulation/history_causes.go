@@ -8,12 +8,12 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // judgeCauses checks that each reason for which an owner leaves has a cause, in the lock's record and in the owner's
 // journal. The journal also has the reasons of owners that could write no record.
-func (c *cluster) judgeCauses(change simconsul.Change, r state.Record) {
+func (c *cluster) judgeCauses(change simconsul.Change, r kv.Record) {
 	if r.Reason != "" && r.Cause == "" && strings.HasPrefix(change.Reason, "txn") {
 		c.violate("the reason %q in %s has no cause", r.Reason, change.Key)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // historyMutations are mistakes of the history.
@@ -109,7 +109,7 @@ func TestDownLacksTheDelayOfTheWatch(t *testing.T) {
 		s.perform(func() {
 			next, gap, pin := s.otherThan(s.owner()), s.watchGap(s.addr), s.keys.Pin(s.addr.String())
 			next.delayWatch()
-			defer s.written(pin, state.Nobody)()
+			defer s.written(pin, kv.Nobody)()
 			time.Sleep(2 * sec)
 			defer s.written(pin, next.name)()
 			time.Sleep(4 * sec)

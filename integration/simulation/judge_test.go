@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // TestJudgeAwaitsACappedTransfer has a look fall between the unbind and the transfer that explains it.
@@ -111,7 +111,7 @@ func TestARemoteMemberMayKeepWhatIsPinnedToAnUnfitHost(t *testing.T) {
 				return s.wrongOwner(s.addr, s.readKeys().Members)
 			}
 			assert.Empty(t, wrongWithPin(s.hosts[0].name))
-			assert.Contains(t, wrongWithPin(state.Nobody), "nobody may have")
+			assert.Contains(t, wrongWithPin(kv.Nobody), "nobody may have")
 		})
 	})
 }

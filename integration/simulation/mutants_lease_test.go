@@ -34,7 +34,7 @@ var leaseMutations = []mutation{
 	},
 	{
 		"an owner that is not fit keeps the address",
-		"lease/state/decide.go",
+		"lease/kv/decide.go",
 		"case other && s.lessFit(name, node, to.Node):", "case false:",
 		"belongs elsewhere|is down", "^service dies$",
 	},
@@ -58,13 +58,13 @@ var leaseMutations = []mutation{
 	},
 	{
 		"a group that is apart stays so",
-		"lease/state/gather.go",
+		"lease/kv/gather.go",
 		"case home >= 0:", "case false:",
 		"a group is apart", "group changed|move|pause",
 	},
 	{
 		"the pin of an address does not concern its group",
-		"lease/state/state.go",
+		"lease/kv/state.go",
 		"	s.findGroupPins()\n", "",
 		"belongs elsewhere|a group is apart", "move|drain|pause",
 	},

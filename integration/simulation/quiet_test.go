@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // TestHundredMembersAtRest counts how often three agents read the keys of a hundred members, and then stops the owner.
@@ -18,7 +18,7 @@ func TestHundredMembersAtRest(t *testing.T) {
 		s := newScript(t, seed, shippedConfig(), 3)
 		s.perform(func() {
 			for i := len(s.hosts); i < 100; i++ {
-				m := state.Member{Node: fmt.Sprint("far", i), Ineligible: map[string][]string{"no interface": {s.addr.String()}}}
+				m := kv.Member{Node: fmt.Sprint("far", i), Ineligible: map[string][]string{"no interface": {s.addr.String()}}}
 				session, err := s.consul.CreateSession(simconsul.Session{Node: s.hosts[0].name})
 				assert.NoError(t, err)
 				assert.NoError(t, s.consul.Acquire(s.keys.Member(m.Node), string(m.Encode()), session))

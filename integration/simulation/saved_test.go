@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // waysToLoseConsul take Consul from all hosts until end is called.
@@ -170,11 +170,11 @@ func TestPowerCutServesNothing(t *testing.T) {
 		cfg     config.Config
 		arrange func(s script) (undo func())
 	}{
-		"an operator has taken it down": {shippedFailover(), func(s script) func() { return s.written(s.keys.Pin(s.addr.String()), state.Nobody) }},
+		"an operator has taken it down": {shippedFailover(), func(s script) func() { return s.written(s.keys.Pin(s.addr.String()), kv.Nobody) }},
 		"a host was off meanwhile": {shippedFailover(), func(s script) func() {
 			boot := s.powerOff(s.hosts[0])
 			time.Sleep(20 * sec)
-			undo := s.written(s.keys.Pin(s.addr.String()), state.Nobody)
+			undo := s.written(s.keys.Pin(s.addr.String()), kv.Nobody)
 			time.Sleep(3 * sec)
 			s.consul.StopServers(time.Hour)
 			boot()
@@ -214,7 +214,7 @@ func TestForgottenHostIsVetoed(t *testing.T) {
 				s.replace(h, terminate)
 			}
 			time.Sleep(10 * sec)
-			defer s.written(s.keys.Pin(s.addr.String()), state.Nobody)()
+			defer s.written(s.keys.Pin(s.addr.String()), kv.Nobody)()
 			defer cutOff(old)()
 			time.Sleep(3 * sec)
 			s.mu.Lock()

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // So many unanswered probes in a row let a member end its back-off.
@@ -34,9 +34,9 @@ func newSilences() silences {
 }
 
 // follow notes the latest record of an address.
-func (s *silences) follow(addr netip.Addr, r state.Record) {
+func (s *silences) follow(addr netip.Addr, r kv.Record) {
 	delete(s.strangers, addr)
-	if r.State != state.RecordContested {
+	if r.State != kv.RecordContested {
 		maps.DeleteFunc(s.misses, func(q question, _ int) bool { return q.addr == addr })
 	} else if stranger, err := net.ParseMAC(r.Contested.MAC); err == nil {
 		s.strangers[addr] = mac(stranger)

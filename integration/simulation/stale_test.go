@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // shutDown stops the agent of a host, and then the host. That stays off until boot is called, also after a power cut.
@@ -58,7 +58,7 @@ func TestOffersOfAForgottenHost(t *testing.T) {
 // TestStandInWithStaleKeys has a host boot first that was off while an operator changed the pin. The newer keys count.
 func TestStandInWithStaleKeys(t *testing.T) {
 	for name, tt := range map[string]struct{ pin, owner string }{
-		"taken down":          {state.Nobody, ""},
+		"taken down":          {kv.Nobody, ""},
 		"pinned to a member":  {"h2", "h2"},
 		"pinned to no member": {"h9", "h1"},
 	} {
@@ -88,7 +88,7 @@ func TestStalePinStopsNoStandIn(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		s := newScript(t, seed, shippedFailover(), 3)
 		s.perform(func() {
-			unpin := s.written(s.keys.Pin(s.addr.String()), state.Nobody)
+			unpin := s.written(s.keys.Pin(s.addr.String()), kv.Nobody)
 			time.Sleep(3 * sec)
 			boot := s.shutDown(s.hosts[0])
 			unpin()

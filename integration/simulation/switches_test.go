@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // behindEachSwitch runs a script on three hosts with on_outage = "failover", behind each kind of switch and in each family.
@@ -67,7 +67,7 @@ func TestSwitchAndPinAfterAHold(t *testing.T) {
 	behindEachSwitch(t, func(t *testing.T, s script) {
 		pin := s.keys.Pin(s.addr.String())
 		for _, h := range s.hosts {
-			s.written(pin, state.Nobody)
+			s.written(pin, kv.Nobody)
 			time.Sleep(3 * sec)
 			assert.Nil(t, s.owner())
 			unpin := s.written(pin, h.name)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // wrong says what is not as configurations, services and operators want it, or nothing. It leaves out excused addresses.
@@ -40,15 +40,15 @@ func (c *cluster) wrong(excused func(netip.Addr) bool) string {
 }
 
 // readKeys returns the state of the keys in Consul. It reads them only after a change.
-func (c *cluster) readKeys() *state.State {
+func (c *cluster) readKeys() *kv.State {
 	if pairs := c.consul.List(c.keys.Folder()); c.state == nil || !slices.Equal(pairs, c.pairs) {
-		c.pairs, c.state = pairs, state.Next(nil, c.keys, state.List{Pairs: pairs, Index: c.consul.Index()})
+		c.pairs, c.state = pairs, kv.Next(nil, c.keys, kv.List{Pairs: pairs, Index: c.consul.Index()})
 	}
 	return c.state
 }
 
 // member returns the member key of a host whose process runs.
-func (c *cluster) member(h *host, keys *state.State) (m state.Member, wrong string) {
+func (c *cluster) member(h *host, keys *kv.State) (m kv.Member, wrong string) {
 	m, member := keys.Members[h.name]
 	c.mu.Lock()
 	p := h.process
@@ -63,7 +63,7 @@ func (c *cluster) member(h *host, keys *state.State) (m state.Member, wrong stri
 }
 
 // wrongMember says what is wrong with what a host tells the others of itself, or nothing.
-func (c *cluster) wrongMember(h *host, m state.Member, excused func(netip.Addr) bool) string {
+func (c *cluster) wrongMember(h *host, m kv.Member, excused func(netip.Addr) bool) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, v := range h.config.VIPs {
@@ -73,7 +73,7 @@ func (c *cluster) wrongMember(h *host, m state.Member, excused func(netip.Addr) 
 		fit := h.isFit(v)
 		may := fit || v.WhenNoneFit != config.NoneFitRelease
 		priority, _ := m.Priority(name)
-		wanted := min(max(v.Priority+h.process.offset, 0), state.MaxPriority)
+		wanted := min(max(v.Priority+h.process.offset, 0), kv.MaxPriority)
 		switch {
 		case contends != (may || holds) && !excused(v.Addr()):
 			return fmt.Sprintf("%s contends for %s: %t, and may: %t", h.name, name, contends, may)
@@ -95,7 +95,7 @@ func (c *cluster) wrongMember(h *host, m state.Member, excused func(netip.Addr) 
 }
 
 // wrongOwner says what is wrong with an address, or nothing.
-func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) string {
+func (c *cluster) wrongOwner(addr netip.Addr, members map[string]kv.Member) string {
 	c.net.mu.Lock()
 	owners := names(c.net.client.owners(addr))
 	c.net.mu.Unlock()
@@ -103,8 +103,8 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]state.Member) s
 	w := c.wanted(addr)
 	record := lock.Record
 	owner := c.named(record.Node)
-	serving := record.State == state.RecordHeld || record.State == state.RecordHandover // after a restored snapshot
-	lastResort := slices.Contains(c.elsewhere, owner) && c.pinOf(addr) != state.Nobody  // a pin moves nothing to a host that is not willing
+	serving := record.State == kv.RecordHeld || record.State == kv.RecordHandover   // after a restored snapshot
+	lastResort := slices.Contains(c.elsewhere, owner) && c.pinOf(addr) != kv.Nobody // a pin moves nothing to a host that is not willing
 	switch {
 	case (lock.Session == "" || lastResort) && owners == "" && len(w.willing) == 0:
 		return ""
@@ -140,7 +140,7 @@ func (w wanted) answers(owner *host) string {
 // wanted returns where configurations, services and operators want an address.
 func (c *cluster) wanted(addr netip.Addr) (w wanted) {
 	pin := c.pinOf(addr)
-	if pin == state.Nobody {
+	if pin == kv.Nobody {
 		return w
 	}
 	c.mu.Lock()
@@ -181,11 +181,11 @@ func (c *cluster) wanted(addr netip.Addr) (w wanted) {
 
 // wrongRank says that another host comes before the owner, which hands its addresses over
 // to better placed ones. That takes longer where a host may rank last.
-func (c *cluster) wrongRank(addr netip.Addr, owner *host, w wanted, members map[string]state.Member) string {
+func (c *cluster) wrongRank(addr netip.Addr, owner *host, w wanted, members map[string]kv.Member) string {
 	c.mu.Lock()
 	v, _ := owner.vip(addr)
 	c.mu.Unlock()
-	if c.theme != followedFaults || v.PreemptDelay == 0 || !slices.Contains(w.willing, owner) || members[owner.name].VIPs[addr.String()] > state.MaxPriority {
+	if c.theme != followedFaults || v.PreemptDelay == 0 || !slices.Contains(w.willing, owner) || members[owner.name].VIPs[addr.String()] > kv.MaxPriority {
 		return ""
 	}
 	for _, h := range w.willing {

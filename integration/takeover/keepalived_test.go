@@ -11,7 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // TestBesideKeepalived runs agents beside keepalived, for a group of both families. keepalived is stopped in the worst order, so
@@ -175,8 +175,8 @@ func backsOffFromMAC(s *scene.Scene, mac string, tries int) scene.Condition {
 			if pair == nil {
 				return fmt.Errorf("no lock of %s", vip)
 			}
-			r := state.NewLock(pair).Record
-			if r.State != state.RecordContested || r.Contested.MAC != mac || r.Contested.Tries < tries {
+			r := kv.NewLock(pair).Record
+			if r.State != kv.RecordContested || r.Contested.MAC != mac || r.Contested.Tries < tries {
 				return fmt.Errorf("%s", pair.Value)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // restoreAfter is how long a new process waits for Consul before it turns to the saved state. It waits less if that would
@@ -41,7 +41,7 @@ type loadResult struct {
 }
 
 // State returns the latest keys, which may be the saved ones.
-func (m *cachedMember) State() (*leasestate.State, <-chan struct{}) {
+func (m *cachedMember) State() (*kv.State, <-chan struct{}) {
 	keys, changed := m.member.State()
 	if s := m.restored.Load(); keys == nil && s != nil {
 		keys = s.Keys

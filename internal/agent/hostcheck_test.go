@@ -11,7 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -21,7 +21,7 @@ func onSegment(h *fakeHost) {
 }
 
 // setKeys lets Consul show keys, and waits until the agent has looked at them.
-func (h *fakeHost) setKeys(keys *leasestate.State, inLine map[string]int) {
+func (h *fakeHost) setKeys(keys *kv.State, inLine map[string]int) {
 	h.mu.Lock()
 	h.inLine = inLine
 	h.mu.Unlock()

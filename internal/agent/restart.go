@@ -13,7 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/system/health"
 	"github.com/consul-vip/consul-vip/lease"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // The limits of the waits before a restart. The addresses are served meanwhile, and giving up would move them all.
@@ -191,7 +191,7 @@ func (a *agent) planned(addr netip.Addr) bool {
 		return slices.Contains(s.Left, addr) // the session may also have a lock whose address was not bound yet
 	}
 	if keys, _ := a.member.State(); keys != nil {
-		if r := keys.Locks[addr.String()].Record; r.State == leasestate.RecordHandover && r.Node == a.member.Node() {
+		if r := keys.Locks[addr.String()].Record; r.State == kv.RecordHandover && r.Node == a.member.Node() {
 			return false // the lock reached that process only as it ended
 		}
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -113,10 +113,10 @@ func TestLocalStatusOfTheOwner(t *testing.T) {
 
 // A drained host takes no address. An address that it still owns has a remark already.
 func TestLocalStatusOfADrainedHost(t *testing.T) {
-	for node, reason := range map[string]string{"h1": leasestate.ErrDrained.Error(), "h2": ""} {
+	for node, reason := range map[string]string{"h1": kv.ErrDrained.Error(), "h2": ""} {
 		runFakeHost(t, fixture.Config(t, "node_name = \""+node+"\"", "10.0.0.1"), nil, func(h *fakeHost) {
 			keys := fixture.OwnedBy(fixture.OwnerHost, "s2", 5, "10.0.0.1")
-			keys.Drains[node] = leasestate.Drain{}
+			keys.Drains[node] = kv.Drain{}
 			h.keys.Set(keys)
 			one := h.status(t).Addresses[0]
 			assert.Equal(t, reason, one.Ineligible)
@@ -289,8 +289,8 @@ func TestCounters(t *testing.T) {
 // Without a session this host takes no address, whatever the keys said before the outage.
 func TestStatusWithoutASession(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
-		contested := leasestate.Record{State: leasestate.RecordContested, Contested: &leasestate.Contested{MAC: "02:00:00:00:00:99"}}
-		member := leasestate.Member{Node: h.Node(), Session: "s1", VIPs: map[string]int{"10.0.0.1": 100}}
+		contested := kv.Record{State: kv.RecordContested, Contested: &kv.Contested{MAC: "02:00:00:00:00:99"}}
+		member := kv.Member{Node: h.Node(), Session: "s1", VIPs: map[string]int{"10.0.0.1": 100}}
 		h.setKeys(fixture.KeysWith(map[string][2]string{
 			"p/10.0.0.1/.lock": {string(contested.Encode())}, "p/.members/" + h.Node(): {string(member.Encode()), "s1"},
 		}), nil)

@@ -6,20 +6,20 @@ import (
 	"slices"
 
 	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/lease/operator"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // addFreeSince adds to the rows of free locks since when they have been free. The record tells that, unless its owner
 // has died. Then the history does, if it can be read.
-func (f *operatorFlags) addFreeSince(ctx context.Context, keys *state.State, rows []operator.Status) {
+func (f *operatorFlags) addFreeSince(ctx context.Context, keys *kv.State, rows []operator.Status) {
 	orphaned := map[string]*operator.Status{}
 	for i, row := range rows {
 		switch r := keys.Locks[row.VIP].Record.Orphaned(); {
-		case row.State != state.StatusFree:
+		case row.State != kv.StatusFree:
 		case r.At != nil:
 			rows[i].Since = r.At
-		case r.State == state.RecordHeld:
+		case r.State == kv.RecordHeld:
 			orphaned[row.VIP] = &rows[i]
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/report/history"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/lease/operator"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 // Owners that are no node.
@@ -81,11 +81,11 @@ func transition(o operator.Outcome) string {
 // owner names the owner of an address after a command.
 func owner(o operator.Outcome) string {
 	switch o.State {
-	case state.StatusHeld:
+	case kv.StatusHeld:
 		return o.Node
-	case state.StatusForeign:
+	case kv.StatusForeign:
 		return anotherProgram
-	case state.StatusUnknown:
+	case kv.StatusUnknown:
 		return "unknown"
 	}
 	return nobody
@@ -94,11 +94,11 @@ func owner(o operator.Outcome) string {
 // ownership is a sentence about the owner of an address after a command.
 func ownership(o operator.Outcome) string {
 	switch o.State {
-	case state.StatusHeld:
+	case kv.StatusHeld:
 		return o.Node + " holds it"
-	case state.StatusForeign:
+	case kv.StatusForeign:
 		return "another program holds its lock"
-	case state.StatusUnknown:
+	case kv.StatusUnknown:
 		return "its lock cannot be read"
 	}
 	return "no node holds it"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/lease/operator"
-	"github.com/consul-vip/consul-vip/lease/state"
 )
 
 type releaseCommand struct{ stdout, stderr io.Writer }
@@ -66,7 +66,7 @@ func (c *releaseCommand) Run(args []string) int {
 			return err
 		}
 		text := transition(out)
-		if out.State == state.StatusFree {
+		if out.State == kv.StatusFree {
 			text += fmt.Sprintf("; no other node can take it, so %s takes it again after 10 s", out.From)
 		}
 		return f.done(ctx, c.stdout, out, "", text)
@@ -83,5 +83,5 @@ func (c *releaseCommand) withhold(ctx context.Context, f *operatorFlags, o *oper
 	case err != nil:
 		return err
 	}
-	return f.done(ctx, c.stdout, out, state.Nobody, fmt.Sprintf("%s, and no node takes it until %s", transition(out), undo))
+	return f.done(ctx, c.stdout, out, kv.Nobody, fmt.Sprintf("%s, and no node takes it until %s", transition(out), undo))
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/report/status"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // local prints the status of this host's agent.
@@ -181,9 +181,9 @@ func ownerText(s *status.Snapshot, a status.Address) string {
 		return s.Node
 	case a.Owner != "" && a.Owner != s.Node && !s.Consul.Answers:
 		return a.Owner + " (last known)"
-	case a.Owner != "" || a.Lock == state.StatusFree:
+	case a.Owner != "" || a.Lock == kv.StatusFree:
 		return a.Owner
-	case a.Lock == state.StatusForeign:
+	case a.Lock == kv.StatusForeign:
 		return anotherProgram
 	}
 	return a.Lock

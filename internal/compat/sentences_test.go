@@ -16,7 +16,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -29,13 +29,13 @@ func TestExportedSentences(t *testing.T) {
 		err        error
 		text, uses string
 	}{
-		{state.ErrServed, "that node serves the address", "a lock does not go back and forth between a holder and a stand-in"},
-		{state.ErrUnfit, "the service is not fit", "a host knows that it lost a pool's address by a failed check"},
-		{state.ErrServiceLeft, "its service has left this node", "a pool's address becomes free for another service"},
+		{kv.ErrServed, "that node serves the address", "a lock does not go back and forth between a holder and a stand-in"},
+		{kv.ErrUnfit, "the service is not fit", "a host knows that it lost a pool's address by a failed check"},
+		{kv.ErrServiceLeft, "its service has left this node", "a pool's address becomes free for another service"},
 		{foreign, "10.77.0.100 is already bound to eth0 by another program", "the members wait for keepalived"},
 		{netif.ErrNoInterface, "no such interface", "the members know that a host is without the interface"},
-		{state.ErrPinned, "pinned to that node", "history explains a move"},
-		{state.ErrDrained, "this node is drained", "history explains a move"},
+		{kv.ErrPinned, "pinned to that node", "history explains a move"},
+		{kv.ErrDrained, "this node is drained", "history explains a move"},
 		{lease.ErrLockLost, "lock lost", "history explains a move"},
 		{lease.ErrSessionLost, "session lost", "history explains a move"},
 		{consul.ErrNoSession, "no such session in Consul", "history explains a move"},

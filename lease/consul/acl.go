@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 var (
@@ -34,7 +34,7 @@ type Permission struct{ Resource, Access, Segment string }
 // with a checkTTL registers its service.
 func HoldLocks(prefix, node, service string, checkTTL time.Duration) []Permission {
 	permissions := []Permission{
-		{"key", "write", state.NewKeys(prefix).Folder()},
+		{"key", "write", kv.NewKeys(prefix).Folder()},
 		{"session", "read", ""},
 		{"session", "write", node},
 		{"agent", "read", node},

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Each request that Consul refuses or does not answer counts for its operation.
@@ -24,7 +24,7 @@ func TestFailures(t *testing.T) {
 	client, err := new(Flags).Connect(server.URL, "", hclog.NewNullLogger())
 	require.NoError(t, err)
 	defer client.Close()
-	keys := state.NewKeys("p")
+	keys := kv.NewKeys("p")
 	for operation, request := range map[Operation]func(context.Context) error{
 		OperationWatch: func(ctx context.Context) error {
 			_, err := client.list(ctx, keys.Folder(), 7, time.Second, time.Second)

@@ -20,7 +20,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/latest"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // seen is one result of Follow.
@@ -53,7 +53,7 @@ func followed(t *testing.T, test func(f *following)) {
 		var running sync.WaitGroup
 		defer time.Sleep(time.Second) // a delayed answer may be left
 		running.Go(func() {
-			for a, err := range c.Follow(ctx, state.NewKeys("p"), f.now, f.reread) {
+			for a, err := range c.Follow(ctx, kv.NewKeys("p"), f.now, f.reread) {
 				f.news <- seen{a, err, f.now()}
 			}
 		})
@@ -337,10 +337,10 @@ func TestFollowEndsWithItsContextDuringAReread(t *testing.T) {
 // A snapshot may be restored before an answer has shown the last write. The index
 // then never goes back from one answer to the next.
 func TestAnIndexBelowOurLastWriteShowsARestore(t *testing.T) {
-	f := follower{client: &Client{writer: &writer{}}, keys: state.NewKeys("p")}
+	f := follower{client: &Client{writer: &writer{}}, keys: kv.NewKeys("p")}
 	f.client.writer.wrote(160)
 	f.client.writer.wrote(150)
-	list := listResult{List: state.List{Index: 165}}
+	list := listResult{List: kv.List{Index: 165}}
 	first := f.toState(list, 0, 160)
 	require.EqualValues(t, 0, first.History)
 	f.client.writer.wrote(166)
@@ -356,7 +356,7 @@ func TestAnIndexBelowOurLastWriteShowsARestore(t *testing.T) {
 // later index, because its write must have one, would wait for ever.
 func TestAnotherKeyAtTheSameIndexShowsARestore(t *testing.T) {
 	list := func(a, b uint64) listResult {
-		return listResult{List: state.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
+		return listResult{List: kv.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
 	}
 	for name, tt := range map[string]struct {
 		next    listResult
@@ -367,7 +367,7 @@ func TestAnotherKeyAtTheSameIndexShowsARestore(t *testing.T) {
 		"the index is reused": {list(7, 3), 1},
 		"a write is lost":     {list(8, 3), 1},
 	} {
-		f := follower{client: &Client{writer: &writer{}}, keys: state.NewKeys("p")}
+		f := follower{client: &Client{writer: &writer{}}, keys: kv.NewKeys("p")}
 		f.toState(list(5, 7), 0, 0)
 		assert.Equal(t, tt.history, f.toState(tt.next, 0, 0).History, name)
 	}

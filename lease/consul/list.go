@@ -12,12 +12,12 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/hashicorp/consul/api"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // listResult is Consul's answer to a request for a list.
 type listResult struct {
-	state.List
+	kv.List
 	sum uint64 // of the answer's bytes
 	// repeated: the wait has ended without a change of the index, so Pairs were not decoded.
 	repeated bool

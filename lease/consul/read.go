@@ -7,16 +7,16 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // ReadLock reads the key of a lock consistently. A key that does not exist is the zero Lock.
-func (c *Client) ReadLock(ctx context.Context, key string) (state.Lock, error) {
+func (c *Client) ReadLock(ctx context.Context, key string) (kv.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	ctx, free, err := c.writer.slot(ctx)
 	if err != nil {
-		return state.Lock{}, fmt.Errorf("reading %s: %w", key, err)
+		return kv.Lock{}, fmt.Errorf("reading %s: %w", key, err)
 	}
 	defer free()
 	read := c.readByPath
@@ -25,37 +25,37 @@ func (c *Client) ReadLock(ctx context.Context, key string) (state.Lock, error) {
 	}
 	l, err := read(ctx, key)
 	if err != nil {
-		return state.Lock{}, c.failed("reading "+key, err)
+		return kv.Lock{}, c.failed("reading "+key, err)
 	}
 	return l, nil
 }
 
-func (c *Client) readByPath(ctx context.Context, key string) (state.Lock, error) {
+func (c *Client) readByPath(ctx context.Context, key string) (kv.Lock, error) {
 	pair, meta, err := c.api.KV().Get(key, consistent(ctx))
 	switch {
 	case err != nil:
-		return state.Lock{}, err
+		return kv.Lock{}, err
 	case pair == nil && meta.LastIndex == 0:
-		return state.Lock{}, errNoConsul
+		return kv.Lock{}, errNoConsul
 	case pair == nil:
-		return state.Lock{}, nil
+		return kv.Lock{}, nil
 	}
-	return state.NewLock(pair), nil
+	return kv.NewLock(pair), nil
 }
 
 // readByTransaction has the key in the body of its request. A transaction that only reads costs
 // no Raft write, and returns a missing key as one without index, session and value.
-func (c *Client) readByTransaction(ctx context.Context, key string) (state.Lock, error) {
+func (c *Client) readByTransaction(ctx context.Context, key string) (kv.Lock, error) {
 	get := c.tenancy.operation(&api.KVTxnOp{Verb: api.KVGetOrEmpty, Key: key})
 	ok, resp, _, err := c.api.Txn().Txn(api.TxnOps{get}, consistent(ctx))
 	switch {
 	case err != nil:
-		return state.Lock{}, err
+		return kv.Lock{}, err
 	case ok && len(resp.Results) == 0:
 		c.denied.report(ErrFiltered)
-		return state.Lock{}, ErrFiltered
+		return kv.Lock{}, ErrFiltered
 	case !ok || resp.Results[0] == nil || resp.Results[0].KV == nil || resp.Results[0].KV.Key != key:
-		return state.Lock{}, errNoConsul
+		return kv.Lock{}, errNoConsul
 	}
-	return state.NewLock(resp.Results[0].KV), nil
+	return kv.NewLock(resp.Results[0].KV), nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const ipv6Lock = "p/fd77::100/.lock"
@@ -36,15 +36,15 @@ func TestKeysOfAnIPv6Address(t *testing.T) {
 		assert.Zero(t, l)
 
 		f.Begin("s1", "consul-vip")
-		record := state.Record{State: state.RecordHeld, Node: "h1"}
+		record := kv.Record{State: kv.RecordHeld, Node: "h1"}
 		index, err := c.Commit(t.Context(), Acquire(ipv6Lock, record.Encode(), "s1"))
 		require.NoError(t, err)
-		want := state.Lock{Session: "s1", Index: index, Record: record}
+		want := kv.Lock{Session: "s1", Index: index, Record: record}
 		l, err = c.ReadLock(t.Context(), ipv6Lock)
 		require.NoError(t, err)
 		assert.Equal(t, want, l)
 
-		s, err := c.List(t.Context(), state.NewKeys("p"))
+		s, err := c.List(t.Context(), kv.NewKeys("p"))
 		require.NoError(t, err)
 		assert.Equal(t, want, s.Locks["fd77::100"])
 		require.NoError(t, c.DeleteUnchanged(t.Context(), ipv6Lock, index))

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // sent is a request as it reaches Consul.
@@ -56,7 +56,7 @@ var requests = map[string]func(context.Context, *Client){
 		_, _ = c.Commit(ctx, Unchanged("k", 0), Unchanged("k", 7), HeldBy("k", "s"), Acquire("k", nil, "s"),
 			Release("k", nil, "s"), Enroll("k", nil, "s"), Set("k", nil), Delete("k"))
 	},
-	"/v1/kv/p/":                       func(ctx context.Context, c *Client) { _, _ = c.List(ctx, state.NewKeys("p")) },
+	"/v1/kv/p/":                       func(ctx context.Context, c *Client) { _, _ = c.List(ctx, kv.NewKeys("p")) },
 	"/v1/kv/k":                        func(ctx context.Context, c *Client) { _, _ = c.ReadLock(ctx, "k") },
 	"/v1/session/create":              func(ctx context.Context, c *Client) { _, _ = c.CreateSession(ctx, "n", "check", time.Minute) },
 	"/v1/session/renew/s":             func(ctx context.Context, c *Client) { _ = c.RenewSession(ctx, "s") },

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // TestMoveToTheOwner keeps an address where it is.
@@ -20,7 +20,7 @@ func TestMoveToTheOwner(t *testing.T) {
 		f.hold("h1")
 		out, err := o.Move(ctx, vip, "h1")
 		require.NoError(t, err)
-		assert.Equal(t, Outcome{VIP: vip, From: "h1", State: state.StatusHeld, Node: "h1"}, out)
+		assert.Equal(t, Outcome{VIP: vip, From: "h1", State: kv.StatusHeld, Node: "h1"}, out)
 		assert.Equal(t, "h1", string(f.Get("p/"+vip+"/pin").Value))
 	})
 }
@@ -94,14 +94,14 @@ func TestOperatorUnpins(t *testing.T) {
 		pin, out, err := o.Unpin(ctx, vip)
 		require.NoError(t, err)
 		assert.Empty(t, pin)
-		assert.Equal(t, state.StatusFree, out.State)
+		assert.Equal(t, kv.StatusFree, out.State)
 
 		f.Put("p/"+vip+"/pin", "-", "")
 		after(time.Second, func() { f.hold("h1") })
 		pin, out, err = o.Unpin(ctx, vip)
 		require.NoError(t, err)
 		assert.Equal(t, "-", pin)
-		assert.Equal(t, Outcome{VIP: vip, State: state.StatusHeld, Node: "h1", Took: time.Second}, out)
+		assert.Equal(t, Outcome{VIP: vip, State: kv.StatusHeld, Node: "h1", Took: time.Second}, out)
 		assert.Nil(t, f.Get("p/"+vip+"/pin"))
 	})
 }
@@ -114,7 +114,7 @@ func TestUnpinUnderAForeignLock(t *testing.T) {
 		f.Put("p/"+vip+"/pin", "-", "")
 		_, out, err := o.Unpin(ctx, vip)
 		require.NoError(t, err)
-		assert.Equal(t, Outcome{VIP: vip, FromForeign: true, State: state.StatusForeign}, out)
+		assert.Equal(t, Outcome{VIP: vip, FromForeign: true, State: kv.StatusForeign}, out)
 	})
 }
 

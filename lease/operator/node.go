@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // ErrUnknownNode means that no member has a name, and that none is likely to get it.
@@ -42,7 +42,7 @@ func (o *Operator) CheckNode(ctx context.Context, node string) error {
 }
 
 // otherName returns the name that the keys have for a node of the catalog, which ignores letter case and knows no node_name.
-func otherName(s *state.State, names []string, node string) string {
+func otherName(s *kv.State, names []string, node string) string {
 	for _, name := range names {
 		agent := cmp.Or(s.Members[name].Agent, s.Former[name].Member.Agent)
 		if strings.EqualFold(name, node) || strings.EqualFold(agent.Node, node) {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // The only other host is unfit, and would give the address back at once.
@@ -21,7 +21,7 @@ func TestReleaseWithoutAFitSuccessor(t *testing.T) {
 		f.join("h1")
 		f.hold("h1")
 		f.Begin("of-h2", "consul-vip")
-		m := state.Member{Node: "h2", VIPs: map[string]int{vip: 100}, Unfit: map[string][]string{}}
+		m := kv.Member{Node: "h2", VIPs: map[string]int{vip: 100}, Unfit: map[string][]string{}}
 		m.MarkUnfit(vip, "no disk")
 		f.Put("p/.members/h2", string(m.Encode()), "of-h2")
 		_, err := o.Release(ctx, vip)
@@ -35,7 +35,7 @@ func TestReleaseToAWarning(t *testing.T) {
 		f.join("h1")
 		f.hold("h1")
 		f.Begin("of-h2", "consul-vip")
-		m := state.Member{Node: "h2", VIPs: map[string]int{vip: 100}}
+		m := kv.Member{Node: "h2", VIPs: map[string]int{vip: 100}}
 		m.MarkWarning(vip, "up is warning")
 		f.Put("p/.members/h2", string(m.Encode()), "of-h2")
 		_, err := o.Release(ctx, vip)
@@ -93,18 +93,18 @@ func TestOperatorReleases(t *testing.T) {
 		"to another": {true, func(f cluster) {
 			f.Put(lockKey, `{"state":"handover","from":"h1","node":"h2","session":"of-h2"}`, "of-h2")
 			after(time.Second, func() { f.hold("h2") })
-		}, Outcome{State: state.StatusHeld, Node: "h2", Took: 2 * time.Second}},
+		}, Outcome{State: kv.StatusHeld, Node: "h2", Took: 2 * time.Second}},
 		"to nobody": {false, func(f cluster) {
 			f.Destroy("of-h1")
-		}, Outcome{State: state.StatusFree, Took: time.Second}},
+		}, Outcome{State: kv.StatusFree, Took: time.Second}},
 		"to nobody first, then to another": {true, func(f cluster) {
 			f.Destroy("of-h1")
 			after(time.Second, func() { f.hold("h2") })
-		}, Outcome{State: state.StatusHeld, Node: "h2", Took: 2 * time.Second}},
+		}, Outcome{State: kv.StatusHeld, Node: "h2", Took: 2 * time.Second}},
 		"to another program": {true, func(f cluster) {
 			f.Destroy("of-h1")
 			f.Put(lockKey, "", "foreign")
-		}, Outcome{State: state.StatusForeign, Took: time.Second}},
+		}, Outcome{State: kv.StatusForeign, Took: time.Second}},
 	}
 	for name, tt := range tests {
 		for _, accepted := range []bool{true, false} {
@@ -140,7 +140,7 @@ func TestOperatorWithholds(t *testing.T) {
 		after(time.Second, func() { f.Destroy("of-h1") })
 		out, err := o.Withhold(ctx, vip)
 		require.NoError(t, err)
-		assert.Equal(t, Outcome{VIP: vip, From: "h1", State: state.StatusFree, Took: time.Second}, out)
+		assert.Equal(t, Outcome{VIP: vip, From: "h1", State: kv.StatusFree, Took: time.Second}, out)
 		assert.Equal(t, "-", string(f.Get("p/"+vip+"/pin").Value))
 	})
 }
@@ -152,7 +152,7 @@ func TestWithholdDoesNotTakeAHiddenLockForAFreeOne(t *testing.T) {
 		f.filtered(lockKey)
 		_, err := o.Withhold(ctx, vip)
 		require.ErrorIs(t, err, ErrPending)
-		require.ErrorContains(t, err, state.ErrIncomplete.Error())
+		require.ErrorContains(t, err, kv.ErrIncomplete.Error())
 	})
 }
 

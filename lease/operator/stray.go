@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // maxStrays limits the keys without effect that one note names.
@@ -13,7 +13,7 @@ const maxStrays = 5
 
 // noteStrays adds each key without effect to the note of the address that it is meant for, or
 // else to that of the first address.
-func noteStrays(statuses []Status, strays []state.Stray) {
+func noteStrays(statuses []Status, strays []kv.Stray) {
 	if len(statuses) == 0 {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // ErrUnknownName means that a command's argument is neither an address nor the name of a group.
@@ -26,7 +26,7 @@ type target struct {
 }
 
 // resolve looks up an address or a group. With an error, it still returns a target that treats name as an address.
-func resolve(s *state.State, name string) (target, error) {
+func resolve(s *kv.State, name string) (target, error) {
 	t := target{name: name, vip: name, all: s.Together(name)}
 	if g, ok := s.GroupOf(name); ok && g.Disagreement == "" {
 		t.group = g.Name
@@ -46,14 +46,14 @@ func resolve(s *state.State, name string) (target, error) {
 	return target{name: name, vip: g.Locks[max(lead, 0)], group: name, all: g.Locks}, nil
 }
 
-func unknownName(s *state.State, name string) error {
+func unknownName(s *kv.State, name string) error {
 	var known []string
 	for _, g := range s.Groups() {
 		known = append(known, g.Name)
 	}
 	switch {
 	case s.Filtered:
-		return fmt.Errorf("no group %s is visible: %w", name, state.ErrIncomplete)
+		return fmt.Errorf("no group %s is visible: %w", name, kv.ErrIncomplete)
 	case len(known) == 0:
 		return fmt.Errorf("%q is %w; no member has a group", name, ErrUnknownName)
 	}
@@ -75,7 +75,7 @@ func (t target) named() []string {
 func (t target) alone() target { return target{name: t.name, vip: t.vip, all: []string{t.vip}} }
 
 // agreed returns an error if members disagree about the group, because a request would then move only one of its addresses.
-func (t target) agreed(s *state.State) error {
+func (t target) agreed(s *kv.State) error {
 	if g, _ := s.Group(t.group); g.Disagreement != "" {
 		return fmt.Errorf("members disagree about group %s: %s; name its addresses one by one", g.Name, g.Disagreement)
 	}
@@ -83,19 +83,19 @@ func (t target) agreed(s *state.State) error {
 }
 
 // servedBy returns the target's addresses that a node serves.
-func (t target) servedBy(s *state.State, node string) []string {
+func (t target) servedBy(s *kv.State, node string) []string {
 	return slices.DeleteFunc(slices.Clone(t.all), func(vip string) bool { return s.ServedBy(vip) != node })
 }
 
 // unavailable reports whether no member may have an address, for a reason that does not concern its group.
-func unavailable(s *state.State, vip string) bool {
+func unavailable(s *kv.State, vip string) bool {
 	status, _ := s.Owner(vip)
-	return s.Pin(vip) == state.Nobody || status == state.StatusForeign ||
-		(status == state.StatusFree && s.Locks[vip].Record.State == state.RecordContested)
+	return s.Pin(vip) == kv.Nobody || status == kv.StatusForeign ||
+		(status == kv.StatusFree && s.Locks[vip].Record.State == kv.RecordContested)
 }
 
 // arrived reports whether a node serves the address, and as much of its group as it can.
-func (t target) arrived(s *state.State, node string) bool {
+func (t target) arrived(s *kv.State, node string) bool {
 	return !slices.ContainsFunc(t.all, func(vip string) bool {
 		_, contends := s.Members[node].VIPs[vip]
 		return s.ServedBy(vip) != node && (vip == t.vip || (contends && !unavailable(s, vip)))
@@ -103,7 +103,7 @@ func (t target) arrived(s *state.State, node string) bool {
 }
 
 // destination is the node to move the target to. It must be able to take every address that is served now.
-func (t target) destination(s *state.State, to string) (string, error) {
+func (t target) destination(s *kv.State, to string) (string, error) {
 	to, err := destination(s, t.vip, to)
 	for _, vip := range t.all {
 		if err == nil && s.ServedBy(vip) != "" {
@@ -114,19 +114,19 @@ func (t target) destination(s *state.State, to string) (string, error) {
 }
 
 // pinned returns the target's addresses that have a pin other than one to nobody.
-func (t target) pinned(s *state.State) []string {
+func (t target) pinned(s *kv.State) []string {
 	return slices.DeleteFunc(slices.Clone(t.all), func(vip string) bool {
 		pin, ok := s.Pins[vip]
-		return !ok || pin.Node == state.Nobody
+		return !ok || pin.Node == kv.Nobody
 	})
 }
 
 // withPins returns the addresses that the caller has named, and those whose pins would contradict a new one.
 // An address that was withheld from its group stays so, unless it is named itself.
-func (t target) withPins(s *state.State) []string {
+func (t target) withPins(s *kv.State) []string {
 	vips := t.named()
-	if t.byGroup() && s.Pin(t.vip) != state.Nobody {
-		vips = slices.DeleteFunc(slices.Clone(vips), func(vip string) bool { return s.Pin(vip) == state.Nobody })
+	if t.byGroup() && s.Pin(t.vip) != kv.Nobody {
+		vips = slices.DeleteFunc(slices.Clone(vips), func(vip string) bool { return s.Pin(vip) == kv.Nobody })
 	}
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(vips, t.pinned(s)))))
 }
@@ -147,7 +147,7 @@ func (o *Operator) pin(ctx context.Context, vips []string, node string) error {
 
 // unpin deletes the pins that s shows for addresses. The last pin of a group holds all of it in place, so
 // the order does not matter.
-func (o *Operator) unpin(ctx context.Context, s *state.State, vips []string) error {
+func (o *Operator) unpin(ctx context.Context, s *kv.State, vips []string) error {
 	for _, vip := range vips {
 		if pin, ok := s.Pins[vip]; ok {
 			if err := o.ensureRemoved(ctx, o.keys.Pin(vip), pin.Index); err != nil {

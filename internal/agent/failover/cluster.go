@@ -8,12 +8,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Locks is Consul as this process knows it: *lease.Keeper.
 type Locks interface {
-	State() (*leasestate.State, <-chan struct{})
+	State() (*kv.State, <-chan struct{})
 	Node() string
 	Now() time.Duration // a clock that counts a suspend
 	Outage() (failing bool, changed <-chan struct{})
@@ -45,7 +45,7 @@ type Cluster struct {
 	asking       chan struct{}       // full while an elector asks Consul
 	lastCheck    atomic.Pointer[leaderCheck]
 	lossExpected atomic.Bool // set by ExpectLoss, cleared by the standby that asks Consul
-	savedKeys    atomic.Pointer[leasestate.State]
+	savedKeys    atomic.Pointer[kv.State]
 	warned       bool // CheckSize has warned; owned by its caller
 
 	mu       sync.Mutex // guards the following field
@@ -136,10 +136,10 @@ func (c *Cluster) CheckSize() {
 }
 
 // Recall says that [Locks].State is about to return keys that a previous process has saved.
-func (c *Cluster) Recall(keys *leasestate.State) { c.savedKeys.Store(keys) }
+func (c *Cluster) Recall(keys *kv.State) { c.savedKeys.Store(keys) }
 
 // recalled reports whether keys are those of Recall, so that Consul has never answered this process.
-func (c *Cluster) recalled(keys *leasestate.State) bool { return keys == c.savedKeys.Load() }
+func (c *Cluster) recalled(keys *kv.State) bool { return keys == c.savedKeys.Load() }
 
 // Now reads a clock that counts a suspend.
 func (c *Cluster) Now() time.Duration { return c.locks.Now() }
@@ -168,7 +168,7 @@ func (c *Cluster) join(e *Elector) (leave func()) {
 }
 
 // groupOf returns the electors of the addresses that are in one group with this one, in the group's order.
-func (c *Cluster) groupOf(keys *leasestate.State, name string) (group []*Elector) {
+func (c *Cluster) groupOf(keys *kv.State, name string) (group []*Elector) {
 	names := keys.Together(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()

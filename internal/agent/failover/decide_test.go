@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const vip = "10.77.0.100"
@@ -20,15 +20,15 @@ func host(n byte, s signal) station {
 }
 
 // keysOf returns keys at the index 100, in which the lock has the index 90.
-func keysOf(pairs ...*api.KVPair) *leasestate.State {
+func keysOf(pairs ...*api.KVPair) *kv.State {
 	for _, p := range pairs {
 		p.Key, p.ModifyIndex = "p/"+p.Key, 90
 	}
-	return leasestate.Next(nil, leasestate.NewKeys("p"), leasestate.List{Pairs: pairs, Index: 100})
+	return kv.Next(nil, kv.NewKeys("p"), kv.List{Pairs: pairs, Index: 100})
 }
 
 func heldBy(node string) *api.KVPair {
-	record := leasestate.Record{State: leasestate.RecordHeld, Node: node, Session: "s"}
+	record := kv.Record{State: kv.RecordHeld, Node: node, Session: "s"}
 	return &api.KVPair{Key: vip + "/.lock", Session: "s", Value: record.Encode(), Flags: api.LockFlagValue}
 }
 
@@ -91,19 +91,19 @@ func TestSplitBrain(t *testing.T) {
 
 func TestVetoes(t *testing.T) {
 	for name, tt := range map[string]struct {
-		keys   *leasestate.State
+		keys   *kv.State
 		bidder uint32 // the index of its keys
 		want   bool
 	}{
 		"nothing forbids it":     {keysOf(heldBy("h1")), 50, false},
-		"taken down":             {keysOf(pinTo(leasestate.Nobody)), 50, true},
+		"taken down":             {keysOf(pinTo(kv.Nobody)), 50, true},
 		"pinned elsewhere":       {keysOf(pinTo("h1")), 50, true},
 		"pinned to the bidder":   {keysOf(pinTo("h2")), 50, false},
 		"the bidder is drained":  {keysOf(&api.KVPair{Key: ".drain/h2"}), 50, true},
 		"another one is drained": {keysOf(&api.KVPair{Key: ".drain/h1"}), 50, false},
 		"consul lock":            {keysOf(consulLock()), 50, true},
-		"the bidder knows more":  {keysOf(pinTo(leasestate.Nobody)), 101, false},
-		"the index has wrapped":  {keysOf(pinTo(leasestate.Nobody)), 1<<32 - 5, true},
+		"the bidder knows more":  {keysOf(pinTo(kv.Nobody)), 101, false},
+		"the index has wrapped":  {keysOf(pinTo(kv.Nobody)), 1<<32 - 5, true},
 		"the mode has ended":     {keysOf(&api.KVPair{Key: ".members/h1", Session: "s", Value: []byte(`{"vips":{"` + vip + `":1}}`)}), 50, true},
 	} {
 		assert.Equal(t, tt.want, vetoes(tt.keys, vip, host(2, signal{kind: kindBid, value: tt.bidder})), name)
@@ -114,11 +114,11 @@ func TestVetoes(t *testing.T) {
 
 func TestBans(t *testing.T) {
 	for name, tt := range map[string]struct {
-		keys *leasestate.State
+		keys *kv.State
 		want bool
 	}{
 		"another holder":         {membersAnd(heldBy("h1")), false},
-		"taken down":             {membersAnd(pinTo(leasestate.Nobody)), true},
+		"taken down":             {membersAnd(pinTo(kv.Nobody)), true},
 		"consul lock":            {membersAnd(consulLock()), true},
 		"pinned to a member":     {membersAnd(pinTo("h1")), true},
 		"that member is drained": {membersAnd(pinTo("h1"), &api.KVPair{Key: ".drain/h1"}), false},
@@ -151,8 +151,8 @@ func TestBidDelay(t *testing.T) {
 // awaitedBy is heldBy for a holder that has not bound the address.
 func awaitedBy(node string) *api.KVPair {
 	pair := heldBy(node)
-	record := leasestate.ParseRecord(pair.Value)
-	record.Before = []leasestate.Before{{Node: "h1"}}
+	record := kv.ParseRecord(pair.Value)
+	record.Before = []kv.Before{{Node: "h1"}}
 	pair.Value = record.Encode()
 	return pair
 }
@@ -160,7 +160,7 @@ func awaitedBy(node string) *api.KVPair {
 func TestSuperseded(t *testing.T) {
 	const ttl = 30 * time.Second
 	for name, tt := range map[string]struct {
-		keys      *leasestate.State
+		keys      *kv.State
 		since     uint64
 		unchanged time.Duration
 		want      string

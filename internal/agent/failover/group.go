@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/agent/link"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // cutOffAfter is how long an owner's link must be silent before its group asks for offers. [link.Link.Deaf] remembers an answer
@@ -15,7 +15,7 @@ const cutOffAfter = 1500 * time.Millisecond
 
 // inGroup reports whether this host is fit for the address and can serve its whole group. It also returns where the
 // group is, and with groupElsewhere on which node.
-func (e *Elector) inGroup(keys *leasestate.State, s LocalState) (fit bool, p groupPlace, node string) {
+func (e *Elector) inGroup(keys *kv.State, s LocalState) (fit bool, p groupPlace, node string) {
 	group := e.cluster.groupOf(keys, e.name)
 	fit = s.Fit && !slices.ContainsFunc(group, func(o *Elector) bool {
 		return o != e && o.address.LocalState().broken() || o.link != e.link && o.cutOff()
@@ -50,7 +50,7 @@ func (e *Elector) cutOff() bool {
 
 // hearsOnOtherLinks reports whether this host is deaf on no other link of the group. A standby asks before it makes an offer,
 // because the owner may be the first to notice that a switch has stalled.
-func (e *Elector) hearsOnOtherLinks(ctx context.Context, keys *leasestate.State) bool {
+func (e *Elector) hearsOnOtherLinks(ctx context.Context, keys *kv.State) bool {
 	return !slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return l.Deaf(ctx, keys) })
 }
 
@@ -59,12 +59,12 @@ func (e *Elector) hearsOnOtherLinks(ctx context.Context, keys *leasestate.State)
 //
 // If two hosts are each other's only witness on the silent link, neither can tell a stall from a dead port. The result is then
 // true as well, so that nothing moves.
-func (e *Elector) hearsAgain(ctx context.Context, keys *leasestate.State) bool {
+func (e *Elector) hearsAgain(ctx context.Context, keys *kv.State) bool {
 	return slices.ContainsFunc(e.otherLinks(keys), func(l *link.Link) bool { return !l.SilentSince().IsZero() && !l.Deaf(ctx, keys) })
 }
 
 // otherLinks returns the links of the address's group, without the address's own.
-func (e *Elector) otherLinks(keys *leasestate.State) (links []*link.Link) {
+func (e *Elector) otherLinks(keys *kv.State) (links []*link.Link) {
 	for _, o := range e.cluster.groupOf(keys, e.name) {
 		if o.link != e.link && !slices.Contains(links, o.link) {
 			links = append(links, o.link)

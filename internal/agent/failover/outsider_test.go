@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // former returns the key of a member whose session has ended.
@@ -20,7 +20,7 @@ func former(n byte) *api.KVPair {
 
 // unfitMember returns the key of a member whose check fails.
 func unfitMember(n byte) *api.KVPair {
-	return member(n, func(m *leasestate.Member) { m.VIPs[vip] = 2 * (leasestate.MaxPriority + 1) })
+	return member(n, func(m *kv.Member) { m.VIPs[vip] = 2 * (kv.MaxPriority + 1) })
 }
 
 // The owner h2 has Consul, and h3 polls the address.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/report/peer"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // reportsProgram reports whether a member's key says that another program, such as keepalived, has bound the address on its host.
@@ -34,7 +34,7 @@ func (e *Elector) rivalMayBeProgram() bool {
 	rival := e.owner.splitBrain.rival
 	_, member := keys.Members[rival.node]
 	previous := keys.Locks[e.name].Record.PreviousOwners().All()
-	return rival.said == (signal{}) && member && !slices.ContainsFunc(previous, func(b leasestate.Before) bool { return b.Node == rival.node })
+	return rival.said == (signal{}) && member && !slices.ContainsFunc(previous, func(b kv.Before) bool { return b.Node == rival.node })
 }
 
 // isProgram reports whether the owner has found the claims from a MAC to be another program's, and the keys still agree.

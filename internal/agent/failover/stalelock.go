@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // writeTime is how long a holder that has stopped serving has to tell Consul, before a standby does so in its place.
@@ -41,7 +41,7 @@ func (l *staleLock) noteSignal(from station, holder string, index uint64, period
 
 // stepStaleLock polls the address until the kernel of a killed owner would have removed it, or the lock changes. answered
 // is when the address was last heard.
-func (e *Elector) stepStaleLock(ctx context.Context, keys *leasestate.State, s LocalState, answered time.Time) time.Duration {
+func (e *Elector) stepStaleLock(ctx context.Context, keys *kv.State, s LocalState, answered time.Time) time.Duration {
 	l, lock, period := &e.staleLock, keys.Locks[e.name], e.cluster.period()
 	// Just after this host has stolen the lock, the keys may still name the victim. An open Clearance shows that they are behind.
 	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load()
@@ -65,7 +65,7 @@ func (e *Elector) stepStaleLock(ctx context.Context, keys *leasestate.State, s L
 
 // freeLock frees the lock after a proof, so that a standby whose own link has failed disturbs no owner. The next holder
 // needs its own proof and the clearance, as after any lost session.
-func (e *Elector) freeLock(ctx context.Context, keys *leasestate.State) {
+func (e *Elector) freeLock(ctx context.Context, keys *kv.State) {
 	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	defer cancel()
 	holder := keys.Locks[e.name].Record.Node // the signal may have been a stand-in's, while the holder still serves

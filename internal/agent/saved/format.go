@@ -15,7 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/internal/system/health"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // version is that of the format. A further field needs no new one, because readers ignore what they do not know.
@@ -72,7 +72,7 @@ type service struct {
 func (s *State) encode() ([]byte, error) {
 	f := file{
 		Version: version, Written: s.Written.UTC(), Learned: s.learned.UTC(), Node: s.Node, Prefix: s.Prefix,
-		Index: s.Keys.Index, Filtered: s.Keys.Filtered, Keys: keysOf(s.Keys, leasestate.NewKeys(s.Prefix)),
+		Index: s.Keys.Index, Filtered: s.Keys.Filtered, Keys: keysOf(s.Keys, kv.NewKeys(s.Prefix)),
 		Boot: s.Boot.ID, Suspended: s.Boot.Suspended.Milliseconds(), Adoptions: s.Adoptions, Left: s.Left, Checks: map[string]result{},
 		Restarted: s.Restarted.UTC(), Definitions: s.Definitions,
 	}
@@ -86,7 +86,7 @@ func (s *State) encode() ([]byte, error) {
 }
 
 // keysOf returns the keys that count without Consul, in order. Only a lock's holder acts on a release request.
-func keysOf(s *leasestate.State, names leasestate.Keys) (keys []key) {
+func keysOf(s *kv.State, names kv.Keys) (keys []key) {
 	for name, l := range s.Locks {
 		keys = append(keys, key{names.Lock(name), string(l.Record.Encode()), l.Session, l.Index})
 	}
@@ -117,7 +117,7 @@ func decode(data []byte) (*State, error) {
 	case f.Version < 1 || f.Node == "" || f.Node != printable.Line(f.Node):
 		return nil, errors.New("it is damaged: it has no version or no node")
 	}
-	names, list := leasestate.NewKeys(f.Prefix), leasestate.List{Index: f.Index, Filtered: f.Filtered}
+	names, list := kv.NewKeys(f.Prefix), kv.List{Index: f.Index, Filtered: f.Filtered}
 	for _, k := range f.Keys {
 		if !strings.HasPrefix(k.Key, names.Folder()) {
 			return nil, fmt.Errorf("it is damaged: the key %q is outside its prefix", k.Key)
@@ -125,7 +125,7 @@ func decode(data []byte) (*State, error) {
 		list.Pairs = append(list.Pairs, &api.KVPair{Key: k.Key, Value: []byte(k.Value), Session: k.Session, ModifyIndex: k.Index})
 	}
 	s := &State{
-		Knowledge: Knowledge{Node: f.Node, Keys: leasestate.Next(nil, names, list), Checks: map[string]health.State{}, Definitions: f.Definitions},
+		Knowledge: Knowledge{Node: f.Node, Keys: kv.Next(nil, names, list), Checks: map[string]health.State{}, Definitions: f.Definitions},
 		Prefix:    f.Prefix, Written: f.Written, Boot: Boot{f.Boot, time.Duration(f.Suspended) * time.Millisecond},
 		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted, learned: cmp.Or(f.Learned, f.Written),
 	}

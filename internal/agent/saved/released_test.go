@@ -13,7 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/internal/system/health"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // TestReleasedFiles opens the files that h1 left at its second planned restart, in the clusters that
@@ -29,10 +29,10 @@ func TestReleasedFiles(t *testing.T) {
 			vip := func(n int) string { return fmt.Sprintf("10.77.0.1%d%d", format, n) }
 			prefix, keys := fmt.Sprint("format-", format), s.Keys
 			assert.Equal(t, []string{"h1", prefix}, []string{s.Node, s.Prefix})
-			assert.Equal(t, []string{"h2", leasestate.Nobody}, []string{keys.Pin(vip(1)), keys.Pin(vip(2))})
+			assert.Equal(t, []string{"h2", kv.Nobody}, []string{keys.Pin(vip(1)), keys.Pin(vip(2))})
 			assert.Equal(t, []bool{false, false, true}, []bool{keys.Drained("h1"), keys.Drained("h2"), keys.Drained("h3")})
 			assert.Equal(t, "h2", keys.ServedBy(vip(1)))
-			assert.Equal(t, leasestate.RecordReleased, keys.Locks[vip(2)].Record.State)
+			assert.Equal(t, kv.RecordReleased, keys.Locks[vip(2)].Record.State)
 			assert.Equal(t, peer.ParseMACs([]string{"02:00:00:00:00:02"}), peer.MACsOf(keys, "h2"))
 			var left []netip.Addr
 			for _, n := range []int{0, 3, 4, 5} {

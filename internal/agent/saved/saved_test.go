@@ -21,7 +21,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
 	"github.com/consul-vip/consul-vip/internal/system/health"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // format1 returns a file of the first format, which every later release must read. Its date is the start time of a synctest
@@ -44,10 +44,10 @@ func TestFormat1(t *testing.T) {
 		assert.Equal(t, "0123456789ab", keys.Locks["10.77.0.100"].Record.Keep, step)
 		assert.Equal(t, "h1", keys.ServedBy("10.77.0.100"), step)
 		status, _ := keys.Owner("10.77.0.101")
-		assert.Equal(t, leasestate.StatusForeign, status, step)
-		assert.Equal(t, leasestate.Nobody, keys.Pin("10.77.0.102"), step)
+		assert.Equal(t, kv.StatusForeign, status, step)
+		assert.Equal(t, kv.Nobody, keys.Pin("10.77.0.102"), step)
 		assert.True(t, keys.Drained("h2") && keys.MayStandIn("10.77.0.100"), step)
-		assert.Equal(t, &leasestate.Unheard{Node: "h1", Member: 10}, keys.Unheard("h1"), step)
+		assert.Equal(t, &kv.Unheard{Node: "h1", Member: 10}, keys.Unheard("h1"), step)
 		assert.Equal(t, peer.ParseMACs([]string{"02:00:00:00:00:02"}), peer.MACsOf(keys, "h2"), step)
 		assert.Equal(t, []any{Boot{"b1", 5 * time.Second}, []int64{59000}, served}, []any{s.Boot, s.Adoptions, s.Left}, step)
 		assert.Equal(t, map[string]health.State{"web": {Known: true, Fit: true}, "db": {Known: true, Reason: "critical"}}, s.Checks, step)

@@ -13,7 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
 	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
 	"github.com/consul-vip/consul-vip/internal/system/health"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // maxAge is the age at which a file says too little about the cluster.
@@ -22,7 +22,7 @@ const maxAge = 7 * 24 * time.Hour
 // Knowledge is what a process has learned from Consul and its checks. It is immutable.
 type Knowledge struct {
 	Node string
-	Keys *leasestate.State
+	Keys *kv.State
 	// The health of this host's services counts only until the next boot.
 	Checks      map[string]health.State // those that have a result, by name
 	Definitions map[string]string       // the [health.Digest] of each of them

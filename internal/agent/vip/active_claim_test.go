@@ -14,7 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // proofTime is how long a proof takes in these tests.
@@ -62,7 +62,7 @@ func TestConflictPolicies(t *testing.T) {
 				if errors.As(o.err, &e) {
 					assert.Equal(t, strangerMAC, e.MAC)
 					assert.Equal(t, test.policy == config.ConflictQuit, e.Quit)
-					assert.Equal(t, lease.Left{Reason: o.err, Contested: &leasestate.Contested{MAC: strangerMAC.String()}}, o.left())
+					assert.Equal(t, lease.Left{Reason: o.err, Contested: &kv.Contested{MAC: strangerMAC.String()}}, o.left())
 				}
 			})
 		})
@@ -71,7 +71,7 @@ func TestConflictPolicies(t *testing.T) {
 
 // Only a stranger's first claim ends the process. Another claim within ten minutes moves only that address.
 func TestAnotherClaimOfAStranger(t *testing.T) {
-	known := hold{stranger: &leasestate.Contested{MAC: strangerMAC.String(), Tries: 2}}
+	known := hold{stranger: &kv.Contested{MAC: strangerMAC.String(), Tries: 2}}
 	other := net.HardwareAddr{2, 0, 0, 0, 0, 8}
 	for _, policy := range []config.OnConflict{config.ConflictExit, config.ConflictQuit, config.ConflictContend} {
 		synctest.Test(t, func(t *testing.T) {
@@ -233,12 +233,12 @@ func TestAnnouncementAfterAHandoverByRecord(t *testing.T) {
 // The record of a free lock may overtake that announcement too, and has no MAC.
 func TestAnnouncementAfterARelease(t *testing.T) {
 	for name, test := range map[string]struct {
-		previous leasestate.Record
+		previous kv.Record
 		want     how
 	}{
-		"released":       {leasestate.Record{State: leasestate.RecordReleased, Node: "h3"}, holdEnded},
-		"contested":      {leasestate.Record{State: leasestate.RecordContested, Node: "h3"}, holdEnded},
-		"another member": {leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}, conflict},
+		"released":       {kv.Record{State: kv.RecordReleased, Node: "h3"}, holdEnded},
+		"contested":      {kv.Record{State: kv.RecordContested, Node: "h3"}, holdEnded},
+		"another member": {kv.Record{State: kv.RecordReleased, Node: "h2"}, conflict},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // adopt follows a planned restart.
@@ -24,14 +24,14 @@ func (f *fakeVIP) adopt(legacy *lease.Legacy, l *Leftover) {
 }
 
 // showLock makes the keys show the lock, and members that can take it.
-func (f *fakeVIP) showLock(session string, r leasestate.Record, members ...string) {
-	name, names := f.vip.state.vip, leasestate.NewKeys("p")
+func (f *fakeVIP) showLock(session string, r kv.Record, members ...string) {
+	name, names := f.vip.state.vip, kv.NewKeys("p")
 	pairs := api.KVPairs{{Key: names.Lock(name), Value: r.Encode(), Session: session, Flags: api.LockFlagValue}}
 	for _, node := range members {
-		m := leasestate.Member{Node: node, Session: node, VIPs: map[string]int{name: 100}}
+		m := kv.Member{Node: node, Session: node, VIPs: map[string]int{name: 100}}
 		pairs = append(pairs, &api.KVPair{Key: names.Member(node), Value: m.Encode(), Session: node})
 	}
-	f.keys = leasestate.Next(nil, names, leasestate.List{Pairs: pairs})
+	f.keys = kv.Next(nil, names, kv.List{Pairs: pairs})
 }
 
 // A new process only extends an address that is still bound. In all other cases the hold ends without a bind.
@@ -71,11 +71,11 @@ func TestAdopt(t *testing.T) {
 
 func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 	for name, test := range map[string]struct {
-		record leasestate.Record
+		record kv.Record
 		want   []config.HookEvent
 	}{
-		"the address has gone": {leasestate.Record{State: leasestate.RecordHeld}, []config.HookEvent{config.HookLost}},
-		"bind was false":       {leasestate.Record{State: leasestate.RecordHeld, Unbound: true}, []config.HookEvent{config.HookReleased}},
+		"the address has gone": {kv.Record{State: kv.RecordHeld}, []config.HookEvent{config.HookLost}},
+		"bind was false":       {kv.Record{State: kv.RecordHeld, Unbound: true}, []config.HookEvent{config.HookReleased}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
@@ -89,17 +89,17 @@ func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 
 func TestHowLongALeftoverStays(t *testing.T) {
 	const lifetime, gone = 4 * time.Second, 6 * time.Second
-	own := leasestate.Record{State: leasestate.RecordHeld, Node: "h1", Session: "s1"}
+	own := kv.Record{State: kv.RecordHeld, Node: "h1", Session: "s1"}
 	for name, test := range map[string]struct {
 		change func(*fakeVIP)
 		stays  time.Duration
 	}{
 		"no keys":                 {func(*fakeVIP) {}, gone},
-		"the token hides the key": {func(f *fakeVIP) { f.keys = &leasestate.State{Filtered: true} }, gone},
+		"the token hides the key": {func(f *fakeVIP) { f.keys = &kv.State{Filtered: true} }, gone},
 		"the session lives":       {func(f *fakeVIP) { f.showLock("s1", own) }, gone},
 		"the lock is free":        {func(f *fakeVIP) { f.showLock("", own, "h2") }, successorTime},
 		"nobody can take it":      {func(f *fakeVIP) { f.showLock("", own) }, 0},
-		"the lock has moved":      {func(f *fakeVIP) { f.showLock("s2", leasestate.Record{State: own.State, Node: "h2", Session: "s2"}) }, 0},
+		"the lock has moved":      {func(f *fakeVIP) { f.showLock("s2", kv.Record{State: own.State, Node: "h2", Session: "s2"}) }, 0},
 		"another program has it":  {func(f *fakeVIP) { f.showLock("s9", own) }, 0},
 		"a claim":                 {func(f *fakeVIP) { f.claim(strangerMAC) }, 0},
 	} {

@@ -17,7 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/lease"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -128,9 +128,9 @@ func TestPreviousNode(t *testing.T) {
 		want string
 	}{
 		"unknown":     {hold{}, ""},
-		"transferred": {hold{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
-		"released":    {hold{previous: leasestate.Record{State: leasestate.RecordReleased, Node: "h2"}}, "h2"},
-		"taken":       {hold{previous: leasestate.Record{State: leasestate.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
+		"transferred": {hold{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
+		"released":    {hold{previous: kv.Record{State: kv.RecordReleased, Node: "h2"}}, "h2"},
+		"taken":       {hold{previous: kv.Record{State: kv.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
 	} {
 		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.hold.previousNode()) })
 	}

@@ -6,13 +6,13 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestRemainingOwners(t *testing.T) {
-	type owners = []leasestate.Before
-	h4 := leasestate.Before{Node: "h4"}
-	facts := hold{previous: leasestate.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
+	type owners = []kv.Before
+	h4 := kv.Before{Node: "h4"}
+	facts := hold{previous: kv.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
 	for release, want := range map[releaseKind][2]owners{
 		notReleased:     {{h2, h3}, {h4}},
 		releasedOnReady: {{h3}, {h4}},
@@ -24,7 +24,7 @@ func TestRemainingOwners(t *testing.T) {
 }
 
 func TestDecide(t *testing.T) {
-	type owners = []leasestate.Before
+	type owners = []kv.Before
 	for name, test := range map[string]struct {
 		before                    owners
 		vacant, contested, stolen bool
@@ -41,7 +41,7 @@ func TestDecide(t *testing.T) {
 	} {
 		facts := hold{before: test.before, vacant: test.vacant}
 		if test.contested {
-			facts.stranger = &leasestate.Contested{}
+			facts.stranger = &kv.Contested{}
 		}
 		if test.stolen {
 			facts.victim = &victim{}
@@ -54,25 +54,25 @@ func TestDecide(t *testing.T) {
 
 // Under max_arp_rate every handover is released early, and a proof takes seconds.
 func TestALapsedKeeperNeedsNoProofInAHandover(t *testing.T) {
-	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
-	facts := hold{previous: leasestate.Record{From: "h2", Silent: []leasestate.Before{recent, lapsed}}}
+	recent, lapsed := kv.Before{Node: "h3", Keep: "03"}, kv.Before{Node: "h4", Keep: "04", Lapsed: true}
+	facts := hold{previous: kv.Record{From: "h2", Silent: []kv.Before{recent, lapsed}}}
 	d := facts.decide(releasedEarly)
-	assert.Equal(t, []leasestate.Before{recent}, d.owners)
-	assert.Equal(t, []leasestate.Before{lapsed}, d.silent, "later records still name it")
+	assert.Equal(t, []kv.Before{recent}, d.owners)
+	assert.Equal(t, []kv.Before{lapsed}, d.silent, "later records still name it")
 }
 
 // Without "keep" the record would not name that host any more, and a proof takes a whole TTL if the witness has died.
 func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
-	recent, lapsed := leasestate.Before{Node: "h3", Keep: "03"}, leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
-	both, released := []leasestate.Before{recent, lapsed}, leasestate.Record{State: leasestate.RecordReleased}
+	recent, lapsed := kv.Before{Node: "h3", Keep: "03"}, kv.Before{Node: "h4", Keep: "04", Lapsed: true}
+	both, released := []kv.Before{recent, lapsed}, kv.Record{State: kv.RecordReleased}
 	for name, test := range map[string]struct {
 		facts          hold
-		before, silent []leasestate.Before
+		before, silent []kv.Before
 	}{
 		"released":               {hold{previous: released, before: both}, both[:1], both[1:]},
 		"released long ago":      {hold{previous: released, before: both, vacant: true}, both, nil},
-		"contested":              {hold{previous: released, before: both, stranger: &leasestate.Contested{}}, both, nil},
-		"an unfinished takeover": {hold{previous: leasestate.Record{State: leasestate.RecordHeld}, before: both}, both, nil},
+		"contested":              {hold{previous: released, before: both, stranger: &kv.Contested{}}, both, nil},
+		"an unfinished takeover": {hold{previous: kv.Record{State: kv.RecordHeld}, before: both}, both, nil},
 	} {
 		d := test.facts.decide(notReleased)
 		assert.Equal(t, test.before, d.owners, name)
@@ -81,8 +81,8 @@ func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
 }
 
 func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
-	type owners = []leasestate.Before
-	keeper := leasestate.Before{Node: "h4", Keep: "04", Lapsed: true}
+	type owners = []kv.Before
+	keeper := kv.Before{Node: "h4", Keep: "04", Lapsed: true}
 	for name, test := range map[string]struct {
 		facts          hold
 		release        releaseKind
@@ -97,7 +97,7 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 		"scrapped host":       {hold{victim: &victim{}, departed: owners{keeper}}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
 		"handover":            {hold{}, releasedOnReady, owners{}, owners{h3, keeper}, needNothing},
 	} {
-		test.facts.previous, test.facts.before = leasestate.Record{From: "h2", Silent: owners{h3, keeper}}, owners{h2}
+		test.facts.previous, test.facts.before = kv.Record{From: "h2", Silent: owners{h3, keeper}}, owners{h2}
 		d := test.facts.decide(test.release)
 		assert.Equal(t, test.probed, d.probed, name)
 		assert.Equal(t, test.silent, d.silent, name)
@@ -106,10 +106,10 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 }
 
 func TestDeparted(t *testing.T) {
-	silent := []leasestate.Before{{Node: "member"}, {Node: "no session"}, {Node: "key deleted"}, {Node: "forgotten"}}
-	keys := &leasestate.State{
-		Members: map[string]leasestate.Member{"member": {Session: "s"}},
-		Former:  map[string]leasestate.Former{"no session": {Index: 7}, "key deleted": {}},
+	silent := []kv.Before{{Node: "member"}, {Node: "no session"}, {Node: "key deleted"}, {Node: "forgotten"}}
+	keys := &kv.State{
+		Members: map[string]kv.Member{"member": {Session: "s"}},
+		Former:  map[string]kv.Former{"no session": {Index: 7}, "key deleted": {}},
 	}
 	assert.Equal(t, silent[2:], departed(silent, keys, config.TakeoverProbe))
 	assert.Empty(t, departed(silent, keys, config.TakeoverStrict))
@@ -118,7 +118,7 @@ func TestDeparted(t *testing.T) {
 }
 
 func TestASuccessorNeedsNoProofAgainstItself(t *testing.T) {
-	silent := []leasestate.Before{{Node: "h1"}, h3}
-	facts := hold{previous: leasestate.Record{State: leasestate.RecordHandover, From: "h2", Node: "h1", Silent: silent}}
+	silent := []kv.Before{{Node: "h1"}, h3}
+	facts := hold{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Silent: silent}}
 	assert.Equal(t, silent[1:], facts.decide(releasedEarly).probed)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/report/peer"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // rivals are the other members that serve a kept address, because they took over during a network partition. It is safe for
 // concurrent use.
 type rivals struct {
-	silent []leasestate.Before // previous owners that may keep, and are no members any more
+	silent []kv.Before // previous owners that may keep, and are no members any more
 
 	mu          sync.Mutex       // guards all following fields
 	first, last time.Time        // of the current series of claims
@@ -32,7 +32,7 @@ type rivals struct {
 // outlasts reports whether the keeper with the MAC own continues in spite of a claim. Of two keepers, the one with the greater MAC
 // yields at once. If the claims go on for rivalYields, their sender probably has the lock, so the keeper with the smaller MAC
 // yields too.
-func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *leasestate.State) bool {
+func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *kv.State) bool {
 	known := peer.MemberWith(keys, claim.MAC) != "" || mayKeep(r.silent, claim.MAC)
 	if !known || bytes.Compare(own, claim.MAC) > 0 {
 		return false

@@ -15,7 +15,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/agent/reset"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -251,8 +251,8 @@ func (r *resetter) awaitOwner(ctx context.Context) bool {
 }
 
 // boundElsewhere reports whether a record says that another node has bound the address.
-func boundElsewhere(record leasestate.Record, node string) bool {
-	return record.State == leasestate.RecordHeld && record.Node != node && len(record.Before) == 0
+func boundElsewhere(record kv.Record, node string) bool {
+	return record.State == kv.RecordHeld && record.Node != node && len(record.Before) == 0
 }
 
 // addressIsBack reports whether the reset must end, because this process or another program may have bound the address.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // wait says why this host does not serve an address that may be down. It is empty if there is nothing to wait for.
@@ -98,7 +98,7 @@ func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 }
 
 // proofWait converts the wait of a proof against these previous owners.
-func proofWait(w announcer.ProofWait, before []leasestate.Before) wait {
+func proofWait(w announcer.ProofWait, before []kv.Before) wait {
 	switch {
 	case w == announcer.WaitsForWitness:
 		return waitWitness
@@ -121,18 +121,18 @@ type standbyView struct {
 }
 
 // waitsFor returns why a lock has no owner that serves, as far as a standby knows. Another holder reports its own waits.
-func (s standbyView) waitsFor(keys *leasestate.State, name string) wait {
+func (s standbyView) waitsFor(keys *kv.State, name string) wait {
 	if keys == nil {
 		return waitConsul
 	}
 	l := keys.Locks[name]
 	_, owner := keys.Owner(name)
 	switch others := l.Session != "" && owner != s.node; {
-	case keys.Pin(name) == leasestate.Nobody, !keys.LockKnown(name):
+	case keys.Pin(name) == kv.Nobody, !keys.LockKnown(name):
 		return ""
 	case others && l.Session == s.dead:
 		return waitDeadOwner
-	case others && l.Record.State == leasestate.RecordHandover && l.Record.From == s.node:
+	case others && l.Record.State == kv.RecordHandover && l.Record.From == s.node:
 		return waitSuccessor
 	case others:
 		return ""

@@ -17,7 +17,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // checkWaits does the loop's part for a while, and returns how often the timer has fired.
@@ -69,7 +69,7 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 			f.silent.Store(true)
 			time.AfterFunc(lasts, func() { f.silent.Store(false); f.confirm() })
 		}, waitConfirmation},
-		"keeper": {hold{previous: crashed.previous, before: []leasestate.Before{keeper}}, slowProof(announcer.WaitsForRelease), waitKeeper},
+		"keeper": {hold{previous: crashed.previous, before: []kv.Before{keeper}}, slowProof(announcer.WaitsForRelease), waitKeeper},
 		"cap": {free, func(f *fakeVIP) {
 			f.vip.env.MaxARPRate = 15
 			time.AfterFunc(lasts, func() { f.Announcement().MayAnnounce() })

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/announcer"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -50,10 +50,10 @@ func TestOnlyDirectAnswersCount(t *testing.T) {
 }
 
 func TestOnlyAStandbyProbes(t *testing.T) {
-	lock := func(state leasestate.RecordState, node, session string) func(*Facts) {
+	lock := func(state kv.RecordState, node, session string) func(*Facts) {
 		return func(f *Facts) {
 			for _, vip := range []string{vip4, vip6} {
-				f.Keys.Locks[vip] = leasestate.Lock{Session: session, Record: leasestate.Record{State: state, Node: node, Session: session}}
+				f.Keys.Locks[vip] = kv.Lock{Session: session, Record: kv.Record{State: state, Node: node, Session: session}}
 			}
 		}
 	}
@@ -65,15 +65,15 @@ func TestOnlyAStandbyProbes(t *testing.T) {
 		"a standby":      {vip4, func(*Facts) {}, nil},
 		"IPv6":           {vip6, func(*Facts) {}, errIPv6},
 		"max_arp_rate":   {vip4, func(f *Facts) { f.Config.MaxARPRate = 15 }, errARPRate},
-		"the owner":      {vip4, lock(leasestate.RecordHeld, "h1", "s1"), errOnOwner},
+		"the owner":      {vip4, lock(kv.RecordHeld, "h1", "s1"), errOnOwner},
 		"a stand-in":     {vip4, func(f *Facts) { f.Links[0].Bound = []netip.Addr{ip(vip4)} }, errOnOwner},
-		"a handover":     {vip4, lock(leasestate.RecordHandover, "h2", "s2"), errNoOwner},
+		"a handover":     {vip4, lock(kv.RecordHandover, "h2", "s2"), errNoOwner},
 		"no owner":       {vip4, func(f *Facts) { clear(f.Keys.Locks) }, errNoOwner},
 		"no Consul":      {vip4, func(f *Facts) { f.Keys = nil }, errNoKeys},
 		"hidden members": {vip4, func(f *Facts) { f.Keys.Filtered = true }, errNoKeys},
 	} {
 		f := healthy()
-		lock(leasestate.RecordHeld, "h2", "s2")(f)
+		lock(kv.RecordHeld, "h2", "s2")(f)
 		tt.change(f)
 		assert.Equal(t, tt.want, f.whyNotProbed(f.Links[0], ip(tt.addr)), name)
 	}

@@ -4,11 +4,11 @@ import (
 	"net/netip"
 	"strings"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // MayPreempt reports whether a member has preempt for an address, or has too many exceptions to tell.
-func MayPreempt(keys *leasestate.State, node, vip string) bool {
+func MayPreempt(keys *kv.State, node, vip string) bool {
 	d := keys.Members[node].Description
 	key, block := "preempt", vip
 	if addr, err := netip.ParseAddr(vip); err == nil && keys.Service(vip) != "" {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // bothWritten is how long after one member's entry the other's is usually there too.
@@ -17,7 +17,7 @@ const bothWritten = time.Second
 type Watcher interface {
 	Store
 	AwaitValues(ctx context.Context, folder string, index uint64) (uint64, error)
-	List(ctx context.Context, keys state.Keys) (*state.State, error)
+	List(ctx context.Context, keys kv.Keys) (*kv.State, error)
 }
 
 // Follow yields the events that are not in known, each once, until ctx ends. It yields an error for each failed try.
@@ -30,11 +30,11 @@ func Follow(ctx context.Context, w Watcher, prefix string, known []Journal) iter
 		)
 		for {
 			var journals []Journal
-			var keys *state.State
+			var keys *kv.State
 			var err error
 			if len(f.held) > 0 {
 				clock.Sleep(ctx, LongestMove)
-				keys, err = w.List(ctx, state.NewKeys(prefix)) // the successor may have given the lock up
+				keys, err = w.List(ctx, kv.NewKeys(prefix)) // the successor may have given the lock up
 			} else {
 				index, err = w.AwaitValues(ctx, Folder(prefix), index)
 				if err == nil {
@@ -80,7 +80,7 @@ func timesOf(journals []Journal) map[int64]bool {
 }
 
 // news returns the events that were not returned before. keys may be nil.
-func (f *follower) news(journals []Journal, keys *state.State) (news []Event) {
+func (f *follower) news(journals []Journal, keys *kv.State) (news []Event) {
 	next := follower{timesOf(journals), map[int64]bool{}}
 	for _, e := range newMerger(journals).merge(keys) {
 		switch t := e.Time.Add(-e.shift).UnixMilli(); {

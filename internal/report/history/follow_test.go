@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // followed returns the events of the next five minutes, in which no request may fail.
@@ -41,7 +41,7 @@ func TestNoQueryWaitsUntilConsulCutsIt(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		for _, err := range r.store.(*consul.Client).Follow(ctx, state.NewKeys("p"), func() time.Duration { return 0 }, nil) {
+		for _, err := range r.store.(*consul.Client).Follow(ctx, kv.NewKeys("p"), func() time.Duration { return 0 }, nil) {
 			require.NoError(t, err)
 		}
 	})

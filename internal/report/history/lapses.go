@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // lapses finds the locks that stay free after their owners' sessions have ended. A dead owner cannot record that, and
@@ -27,10 +27,10 @@ type lapse struct {
 }
 
 // observe takes the latest keys. late says that this host has missed the keys before them.
-func (ls *lapses) observe(keys *state.State, late bool, now time.Time) {
+func (ls *lapses) observe(keys *kv.State, late bool, now time.Time) {
 	free := map[string]lapse{}
 	for name, l := range keys.Locks {
-		if l.Session != "" || l.Record.Orphaned().State != state.RecordHeld {
+		if l.Session != "" || l.Record.Orphaned().State != kv.RecordHeld {
 			continue
 		}
 		known, ok := ls.free[name]
@@ -44,12 +44,12 @@ func (ls *lapses) observe(keys *state.State, late bool, now time.Time) {
 
 // unlockedFor returns for how long after the end of a lock's session a host may serve the address. An owner that is
 // cut off from Consul serves until its hold deadline, which is less than a TTL away.
-func unlockedFor(keys *state.State, name string) (longest time.Duration) {
+func unlockedFor(keys *kv.State, name string) (longest time.Duration) {
 	r := keys.Locks[name].Record.Orphaned()
 	if r.Unbound || keys.MayStandIn(name) {
 		return unlimited
 	}
-	ttl := state.Before{TTL: r.TTL}.OwnerTTL(unlimited)
+	ttl := kv.Before{TTL: r.TTL}.OwnerTTL(unlimited)
 	for _, b := range r.PreviousOwners().All() {
 		if b.Keep != "" {
 			return unlimited

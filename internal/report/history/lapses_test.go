@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // lockAt returns keys in which the lock of the first address was last written at an index.
-func lockAt(index uint64, session, record string, more ...*api.KVPair) *state.State {
+func lockAt(index uint64, session, record string, more ...*api.KVPair) *kv.State {
 	pair := &api.KVPair{Key: "p/10.0.0.1/.lock", Session: session, Value: []byte(record), ModifyIndex: index}
-	return state.Next(nil, state.NewKeys("p"), state.List{Pairs: append(more, pair), Index: index})
+	return kv.Next(nil, kv.NewKeys("p"), kv.List{Pairs: append(more, pair), Index: index})
 }
 
 const heldByH2 = `{"state":"held","node":"h2","session":"s2","ttl":"30s"`
@@ -32,7 +32,7 @@ func TestAMemberNotesALockThatStaysFree(t *testing.T) {
 	standby := &api.KVPair{Key: "p/.members/h1", Session: "s1", Value: []byte(`{"node":"h1","vips":{"10.0.0.1":100},"failover":["10.0.0.1"]}`)}
 	limited, noLimit := []entry{lapsedAt(0, 30000).atIndex(7)}, []entry{lapsedAt(0, 0).atIndex(7)}
 	for name, tt := range map[string]struct {
-		then *state.State
+		then *kv.State
 		want []entry
 	}{
 		"its owner has died":         {lockAt(7, "", heldByH2+`}`), limited},

@@ -21,7 +21,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/consul"
-	"github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // alone is the only member, h1.
@@ -29,8 +29,8 @@ type alone struct{}
 
 func (alone) Node() string           { return "h1" }
 func (alone) Contact() lease.Contact { return lease.Contact{} }
-func (alone) State() (*state.State, <-chan struct{}) {
-	return &state.State{Members: map[string]state.Member{"h1": {}, "quiet": {}}}, nil
+func (alone) State() (*kv.State, <-chan struct{}) {
+	return &kv.State{Members: map[string]kv.Member{"h1": {}, "quiet": {}}}, nil
 }
 
 // rig is a Recorder at work on a simulated Consul.
@@ -111,8 +111,8 @@ func TestADepartureWaitsForTheNodeName(t *testing.T) {
 }
 
 func TestAMemberThatReturnsALockHasNotServed(t *testing.T) {
-	returned := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1, At: new(time.Now())}
-	forwarded := state.Record{State: state.RecordHandover, From: "h2", Node: "h1", Hops: 1}
+	returned := kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Hops: 1, At: new(time.Now())}
+	forwarded := kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Hops: 1}
 	assert.True(t, Acquisition{Previous: returned}.entry("h1").doubtful)
 	assert.True(t, Acquisition{Previous: returned.Unserved()}.entry("h3").doubtful, "h1 could not take it back")
 	assert.False(t, Acquisition{Previous: forwarded}.entry("h1").doubtful, "it still names the owner")
@@ -120,13 +120,13 @@ func TestAMemberThatReturnsALockHasNotServed(t *testing.T) {
 
 func TestAStandInDoubtsAHolderThatMayNotHaveServed(t *testing.T) {
 	for name, tt := range map[string]struct {
-		record          state.Record
+		record          kv.Record
 		heard, doubtful bool
 	}{
-		"the owner":             {record: state.Record{State: state.RecordHeld, Node: "h3"}},
-		"a successor":           {record: state.Record{State: state.RecordHandover, From: "h2", Node: "h3"}, doubtful: true},
-		"the lock has moved on": {record: state.Record{State: state.RecordHeld, Node: "h2"}, doubtful: true},
-		"another stand-in":      {record: state.Record{State: state.RecordHeld, Node: "h2"}, heard: true},
+		"the owner":             {record: kv.Record{State: kv.RecordHeld, Node: "h3"}},
+		"a successor":           {record: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h3"}, doubtful: true},
+		"the lock has moved on": {record: kv.Record{State: kv.RecordHeld, Node: "h2"}, doubtful: true},
+		"another stand-in":      {record: kv.Record{State: kv.RecordHeld, Node: "h2"}, heard: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			recording(t, func(t *testing.T, r *rig) {
@@ -141,7 +141,7 @@ func TestAStandInDoubtsAHolderThatMayNotHaveServed(t *testing.T) {
 // The time in a record is that of another host's clock.
 func TestDownIsNotTakenFromARecord(t *testing.T) {
 	recording(t, func(t *testing.T, r *rig) {
-		r.Acquired(Acquisition{Addr: address(1), Previous: state.Record{State: state.RecordReleased, Node: "h2", At: new(time.Now().Add(-5 * time.Second))}})
+		r.Acquired(Acquisition{Addr: address(1), Previous: kv.Record{State: kv.RecordReleased, Node: "h2", At: new(time.Now().Add(-5 * time.Second))}})
 		r.stop()
 		assert.Nil(t, r.entries()[0].Down)
 	})

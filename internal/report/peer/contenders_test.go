@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -18,7 +18,7 @@ func TestContenders(t *testing.T) {
 		unfit       = `"ineligible":{"the check fails":["10.0.0.100"]}`
 		noInterface = `"ineligible":{"no such interface: none has a subnet that contains the address":["10.0.0.100"]}` // as 0.6.0 writes it
 	)
-	here, keys := Local{Identity: netif.Identity{Addrs: prefixes("10.0.0.1/24", "10.1.0.1/24")}}, leasestate.NewKeys("p")
+	here, keys := Local{Identity: netif.Identity{Addrs: prefixes("10.0.0.1/24", "10.1.0.1/24")}}, kv.NewKeys("p")
 	for name, tt := range map[string]struct {
 		says, addrs string
 		want        int
@@ -32,7 +32,7 @@ func TestContenders(t *testing.T) {
 	} {
 		for _, session := range []string{"s2", ""} {
 			value := fmt.Appendf(nil, `{%s,"links":[{"macs":["02:00:00:00:00:02"],"addrs":[%s]}]}`, tt.says, tt.addrs)
-			s := leasestate.Next(nil, keys, leasestate.List{Pairs: api.KVPairs{{Key: keys.Member("h2"), Value: value, Session: session}}, Index: 1})
+			s := kv.Next(nil, keys, kv.List{Pairs: api.KVPairs{{Key: keys.Member("h2"), Value: value, Session: session}}, Index: 1})
 			assert.Len(t, here.Contenders(s, netip.MustParseAddr("10.0.0.100")), tt.want, "%s, with session %q", name, session)
 		}
 	}

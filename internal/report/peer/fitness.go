@@ -3,7 +3,7 @@ package peer
 import (
 	"strings"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // A member says only in words why it is not fit.
@@ -15,7 +15,7 @@ const (
 
 // OwnerFailsCheck reports whether the holder of a lock fails a required check, or has no healthy instance of a pool's service.
 // An owner that is not fit because it hears no witness, or lacks the subnet, may still serve its clients.
-func OwnerFailsCheck(s *leasestate.State, vip string) bool {
+func OwnerFailsCheck(s *kv.State, vip string) bool {
 	_, owner := s.Owner(vip)
 	reason := s.WhyUnfit(vip, owner)
 	return (strings.HasPrefix(reason, failedCheck) || strings.HasPrefix(reason, unhealthyService)) && !strings.HasSuffix(reason, noResult)

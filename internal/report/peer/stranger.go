@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // The members of all versions report these two facts only in words.
@@ -20,12 +20,12 @@ const (
 func StrangerError(mac net.HardwareAddr) error { return errors.New(strangerAnswers + mac.String()) }
 
 // HasOtherProgram reports whether a member's key says that another program has bound an address on its host. s may be nil.
-func HasOtherProgram(s *leasestate.State, vip, node string) bool {
+func HasOtherProgram(s *kv.State, vip, node string) bool {
 	return s != nil && strings.HasSuffix(s.WhyIneligible(vip, node), boundByOther)
 }
 
 // OtherPrograms returns the members for which [HasOtherProgram] is true, in order.
-func OtherPrograms(s *leasestate.State, vip string) (nodes []string) {
+func OtherPrograms(s *kv.State, vip string) (nodes []string) {
 	if s == nil {
 		return nil
 	}
@@ -40,7 +40,7 @@ func OtherPrograms(s *leasestate.State, vip string) (nodes []string) {
 
 // SecondOwners returns the members on which another program has an address that an agent serves elsewhere, in order. An address
 // on lo does not count: the servers behind a load balancer with direct routing have it there, and answer no ARP for it.
-func SecondOwners(s *leasestate.State, vip string) []string {
+func SecondOwners(s *kv.State, vip string) []string {
 	owner := s.ServedBy(vip)
 	if owner == "" || Awaited(s, vip) != "" {
 		return nil
@@ -52,17 +52,17 @@ func SecondOwners(s *leasestate.State, vip string) []string {
 
 // Awaited names the program or the machine that has an address while the members wait for it, as a part of a sentence. It is
 // empty if they wait for none.
-func Awaited(s *leasestate.State, vip string) string {
+func Awaited(s *kv.State, vip string) string {
 	record, nodes := s.Locks[vip].Record, OtherPrograms(s, vip)
 	mac, blocks := strings.CutPrefix(s.WhyFailing(vip), strangerAnswers)
 	switch status, _ := s.Owner(vip); {
-	case status == leasestate.StatusForeign, s.Pin(vip) == leasestate.Nobody, s.ServedBy(vip) != "" && !blocks:
+	case status == kv.StatusForeign, s.Pin(vip) == kv.Nobody, s.ServedBy(vip) != "" && !blocks:
 		return ""
 	case len(nodes) > 0:
 		return "keepalived or another program on " + printable.List(nodes, printable.Few)
 	case blocks:
 		return "the machine with the MAC " + mac
-	case record.State == leasestate.RecordContested && len(s.Contenders(vip)) > 0:
+	case record.State == kv.RecordContested && len(s.Contenders(vip)) > 0:
 		return "the machine with the MAC " + record.Contested.MAC
 	}
 	return ""

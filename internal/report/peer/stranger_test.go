@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -31,7 +31,7 @@ func TestWhomTheMembersWaitFor(t *testing.T) {
 		"a hook fails":            {held, "s1", "exit status 1", "", "", true},
 		"consul lock":             {"", "s9", "", program, "", false},
 	} {
-		s := leasestate.Next(nil, leasestate.NewKeys("p"), leasestate.List{Index: 1, Pairs: api.KVPairs{
+		s := kv.Next(nil, kv.NewKeys("p"), kv.List{Index: 1, Pairs: api.KVPairs{
 			{Key: "p/10.0.0.1/.lock", Session: tt.session, Value: []byte(tt.record)},
 			{Key: "p/.members/h1", Session: "s1", Value: fmt.Appendf(nil, `{"node":"h1","session":"s1","vips":{"10.0.0.1":1},"failing":{%q:["10.0.0.1"]}}`, tt.failing)},
 			{Key: "p/.members/h2", Session: "s2", Value: fmt.Appendf(nil,

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestHistoryIsBounded(t *testing.T) {
@@ -26,9 +26,9 @@ func TestHistoryIsBounded(t *testing.T) {
 // An address that a stranger has is nobody's, and one that is pinned elsewhere is not for us. A host
 // that is not a member, or not eligible, gets none.
 func TestAddressAndKeys(t *testing.T) {
-	contested := leasestate.Record{State: leasestate.RecordContested, Node: "h2", Contested: &leasestate.Contested{MAC: "02:00:00:00:00:99"}}
+	contested := kv.Record{State: kv.RecordContested, Node: "h2", Contested: &kv.Contested{MAC: "02:00:00:00:00:99"}}
 	lock := [2]string{string(contested.Encode())}
-	member := [2]string{string(leasestate.Member{Node: "h1", Session: "s1", VIPs: map[string]int{"10.77.0.100": 100}}.Encode()), "s1"}
+	member := [2]string{string(kv.Member{Node: "h1", Session: "s1", VIPs: map[string]int{"10.77.0.100": 100}}.Encode()), "s1"}
 	for _, test := range []struct {
 		keys                           map[string][2]string
 		eligible, contested, candidate bool

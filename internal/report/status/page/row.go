@@ -10,7 +10,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/status"
-	leasestate "github.com/consul-vip/consul-vip/lease/state"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // shownMembers limits an address's listed members. A thousand rows must stay readable.
@@ -94,7 +94,7 @@ func withLocal(a Address, here *status.Address, l *status.Snapshot) Address {
 		}
 		a.State, a.Node, a.Note, a.Problem = "kept", l.Node, here.Unlocked(), true
 	case a.Node == l.Node && !here.Serving && (outdated(l) || l.Consul.Session == ""):
-		a.State, a.Node, a.Interface, a.MAC, a.Since = leasestate.StatusUnknown, "", "", "", time.Time{}
+		a.State, a.Node, a.Interface, a.MAC, a.Since = kv.StatusUnknown, "", "", "", time.Time{}
 		a.Note, a.Problem = "this host has unbound it, and cannot see whether another one serves it", true
 	}
 	return a

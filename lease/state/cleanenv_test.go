@@ -1,3 +1,0 @@
-package state
-
-import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"
