@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 // maxMeetPause is the longest time between two requests of Meet.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
-	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/lib/liveness"
 )
 
 // The reader may wait for frames for ever, but not for this host.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer/internal/evidence"
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
-	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 // suspectKind says why a station may have the address.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 

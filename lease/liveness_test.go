@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/lib/liveness"
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 // The settings of examples/consul-vip.service. TestSupervisorIsTheUnit compares them.

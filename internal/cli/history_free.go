@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/consul-vip/consul-vip/internal/operator"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
 // addFreeSince adds to the rows of free locks since when they have been free. The record tells that, unless its owner

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/consul-vip/consul-vip/internal/operator"
 	"github.com/consul-vip/consul-vip/internal/report/history"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
 // Owners that are no node.

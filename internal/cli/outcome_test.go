@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/internal/operator"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
 func TestTransition(t *testing.T) {

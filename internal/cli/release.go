@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/consul-vip/consul-vip/internal/operator"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
 type releaseCommand struct{ stdout, stderr io.Writer }

@@ -76,11 +76,16 @@ var unexportedSentences = map[string][]string{
 		"stopped by signal: %s",
 		"stopped by signal",
 	},
-	"internal/report": {
+	"internal/peer": {
 		// A member's key says that another program or machine has the address.
 		" by another program",
 		" to lo",
 		"another machine answers for the address, with the MAC ",
+		// Why it is not fit.
+		"check ",
+		"its service is not healthy",
+	},
+	"internal/report": {
 		// The settings in a member's key.
 		", but ",
 		"an interface",

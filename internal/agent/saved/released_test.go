@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
-	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/system/health"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )

@@ -19,7 +19,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
 	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
-	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/system/health"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )

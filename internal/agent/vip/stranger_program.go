@@ -5,7 +5,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
-	"github.com/consul-vip/consul-vip/internal/report/peer"
+	"github.com/consul-vip/consul-vip/internal/peer"
 )
 
 // errOtherProgram ends a proof in which another program answers, such as keepalived.

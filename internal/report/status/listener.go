@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/latest"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 // sendBuffer limits what the kernel keeps for a client that reads slowly, in bytes. That memory counts toward the

@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/lib/liveness"
 )
 
 // slowReader is a client that takes nothing of its answer until the context ends.

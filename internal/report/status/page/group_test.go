@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/internal/operator"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
-	"github.com/consul-vip/consul-vip/lease/operator"
 )
 
 func TestGroupThatIsApartIsAProblem(t *testing.T) {

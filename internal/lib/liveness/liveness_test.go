@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/consul-vip/consul-vip/internal/liveness"
+	"github.com/consul-vip/consul-vip/internal/lib/liveness"
 )
 
 func TestStuck(t *testing.T) {
