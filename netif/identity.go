@@ -9,8 +9,6 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/consul-vip/consul-vip/internal/lib/vrrp"
 )
 
 // Identity holds this host's MACs, addresses and gateways on one link. Its lists are sorted,
@@ -129,7 +127,7 @@ func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
 // zero, nor multicast, nor a VRRP MAC, which moves from host to host.
 func isHostMAC(m net.HardwareAddr) bool {
 	const group = 1
-	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 && !vrrp.IsVirtualMAC(m)
+	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 && !IsVRRPMAC(m)
 }
 
 // stackOf returns the indexes of the links that carry l's frames: l itself, the links below

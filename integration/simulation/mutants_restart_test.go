@@ -24,8 +24,8 @@ var restartMutations = []mutation{
 	},
 	{
 		"a process that keeps crashing keeps its session",
-		"internal/lib/crashloop/crashloop.go",
-		"if len(adoptions) > limit {", "if false {",
+		"lease/kv/crashloop.go",
+		"if len(adoptions) > crashLimit {", "if false {",
 		"keeps crashing", "^crash loop$",
 	},
 	{

@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
-	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
 	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/system/health"
 	"github.com/consul-vip/consul-vip/lease/kv"
@@ -283,7 +282,7 @@ func TestABootLeavesOnlyTheKeys(t *testing.T) {
 func TestCannotKeep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &fakeDisk{file: format1(t), boot: sameBoot}
-		for n, want := range []error{nil, nil, nil, nil, crashloop.Err} { // the first start follows a planned restart
+		for n, want := range []error{nil, nil, nil, nil, kv.ErrCrashLoop} { // the first start follows a planned restart
 			s, err := previous(t, d)
 			require.NoError(t, err)
 			assert.Equal(t, want, s.CannotKeep(sameBoot), n)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/agent/discovery"
-	"github.com/consul-vip/consul-vip/internal/lib/crashloop"
 	"github.com/consul-vip/consul-vip/internal/system/health"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -35,7 +34,7 @@ type State struct {
 	Prefix  string
 	Written time.Time
 	Boot    Boot
-	// Adoptions are the starts that have found addresses in the kernel lately: see package crashloop.
+	// Adoptions are the starts that have found addresses in the kernel lately: see [kv.AddAdoption].
 	Adoptions []int64
 	// Left are the addresses that a planned restart has left to the next process, with their hooks finished.
 	Left []netip.Addr
@@ -84,7 +83,7 @@ func (s State) after(at Start, boot Boot) *State {
 		s.Boot, s.Checks, s.Instances, s.Adoptions, s.Left = boot, nil, nil, nil, nil
 	}
 	if at.Leftovers {
-		s.Adoptions = crashloop.Add(s.Adoptions, at.Uptime, len(s.Left) > 0)
+		s.Adoptions = kv.AddAdoption(s.Adoptions, at.Uptime, len(s.Left) > 0)
 	}
 	return &s
 }
@@ -95,5 +94,5 @@ func (s *State) CannotKeep(now Boot) error {
 	if (now.Suspended - s.Boot.Suspended).Abs() > suspendError {
 		return errSuspended
 	}
-	return crashloop.Check(s.Adoptions)
+	return kv.CheckCrashLoop(s.Adoptions)
 }

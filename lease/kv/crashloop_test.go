@@ -1,4 +1,4 @@
-package crashloop
+package kv
 
 import (
 	"testing"
@@ -21,6 +21,6 @@ func TestLoop(t *testing.T) {
 		"a planned restart":    {four, 108 * time.Second, true, false},
 		"after a boot":         {four, 20 * time.Second, false, false},
 	} {
-		assert.Equal(t, tt.want, Check(Add(tt.before, tt.now, tt.planned)) != nil, name)
+		assert.Equal(t, tt.want, CheckCrashLoop(AddAdoption(tt.before, tt.now, tt.planned)) != nil, name)
 	}
 }
