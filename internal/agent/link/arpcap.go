@@ -1,4 +1,4 @@
-package agent
+package link
 
 import (
 	"maps"
@@ -13,10 +13,10 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// arpCap keeps this host within its share of max_arp_rate. The zero arpCap is no limit.
+// ARPCap keeps this host within its share of max_arp_rate. The zero ARPCap is no limit.
 //
 // If the members probe in rotation, each round of a proof takes up to 1.4 s longer for each host that owns addresses.
-type arpCap struct {
+type ARPCap struct {
 	rate    int
 	budgets map[announcer.Family]*announcer.Budget
 	// lingers is how long a host counts after it has left the keys. Its session may have ended without its knowledge,
@@ -25,22 +25,32 @@ type arpCap struct {
 
 	// Owned by the loop.
 	counted map[string]time.Time // by node: until when it counts, or zero while it is in the keys
-	due     <-chan time.Time     // fires when a host that has left stops counting, so that follow gives its share to the others
-	rotates bool                 // the hosts took turns to probe at the last follow, which warns only when that begins
+	due     <-chan time.Time     // fires when a host that has left stops counting, so that Follow gives its share to the others
+	rotates bool                 // the hosts took turns to probe at the last Follow, which warns only when that begins
 }
 
-func newARPCap(cfg *config.Config) *arpCap {
+// NewARPCap returns the limit of a configuration.
+func NewARPCap(cfg *config.Config) *ARPCap {
 	if cfg.MaxARPRate == 0 {
-		return &arpCap{}
+		return &ARPCap{}
 	}
-	return &arpCap{
+	return &ARPCap{
 		rate: cfg.MaxARPRate, lingers: cfg.Consul.SessionTTL, counted: map[string]time.Time{},
 		budgets: map[announcer.Family]*announcer.Budget{announcer.IPv4: new(announcer.Budget), announcer.IPv6: new(announcer.Budget)},
 	}
 }
 
-// follow derives the share of a node from the keys, which may be nil.
-func (c *arpCap) follow(keys *kv.State, node string, log hclog.Logger) {
+// Budget returns the budget that all wires of a family share, or nil if there is no limit.
+func (c *ARPCap) Budget(f announcer.Family) *announcer.Budget { return c.Budget(f) }
+
+// Rotates reports whether the hosts take turns to probe.
+func (c *ARPCap) Rotates() bool { return c.rotates }
+
+// Due fires when Follow has to be called although the keys are unchanged.
+func (c *ARPCap) Due() <-chan time.Time { return c.due }
+
+// Follow derives the share of a node from the keys, which may be nil.
+func (c *ARPCap) Follow(keys *kv.State, node string, log hclog.Logger) {
 	if c.rate == 0 || keys == nil {
 		return
 	}
@@ -58,7 +68,7 @@ func (c *arpCap) follow(keys *kv.State, node string, log hclog.Logger) {
 
 // count returns the present hosts and those that have left lately, in order. All members see a host leave at the same
 // commit, so they stop counting it together.
-func (c *arpCap) count(present []string, now time.Time) []string {
+func (c *ARPCap) count(present []string, now time.Time) []string {
 	for node, until := range c.counted {
 		if until.IsZero() {
 			c.counted[node] = now.Add(c.lingers)
@@ -98,24 +108,4 @@ func senders(keys *kv.State) (hosts, holders []string) {
 
 func placeOf(node string, nodes []string) announcer.Place {
 	return announcer.Place{Index: slices.Index(nodes, node), Of: len(nodes)}
-}
-
-// cappedCheck is how much longer a host check takes with a cap: its last three misses are a second apart.
-const cappedCheck = 3 * time.Second
-
-// logCapCost logs how long max_arp_rate makes takeovers last if three hosts share it, and returns the time for the
-// proofs of all addresses.
-func logCapCost(log hclog.Logger, cfg *config.Config) time.Duration {
-	addrs := map[announcer.Family]int{}
-	for _, v := range cfg.VIPs {
-		if !v.Unbound {
-			addrs[announcer.Of(v.Addr())]++
-		}
-	}
-	most := max(addrs[announcer.IPv4], addrs[announcer.IPv6])
-	share := announcer.ShareOf(cfg.MaxARPRate, announcer.Place{Of: 1}, announcer.Place{Of: 1})
-	each, all := announcer.ProofTime(share, 1).Round(100*time.Millisecond), announcer.ProofTime(share, most).Round(100*time.Millisecond)
-	log.Info("max_arp_rate makes takeovers slower", "max_arp_rate", cfg.MaxARPRate, "frames_per_second", share.Frames,
-		"proof_of_each_address", each.String(), "proof_of_all", all.String(), "announcement_of_all", announcer.AnnouncementTime(share, most).String())
-	return all
 }
