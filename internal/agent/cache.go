@@ -125,7 +125,7 @@ func (a *agent) restore(r loadResult) {
 	a.log.Warn("starting from the saved state, because Consul does not answer", "age", r.state.Age().Round(time.Second).String())
 	a.env.Failover.Recall(r.state.Keys)
 	a.cache.restored.Store(r.state)
-	a.services.restore(r.state.Checks)
+	a.checks.Restore(r.state.Checks)
 	a.onServiceStates()
 	a.restoreLeftovers(r.state, a.cache.disk.Boot())
 	if len(a.cfg.Pools) > 0 {
@@ -162,7 +162,7 @@ func (a *agent) save() {
 	_, former := keys.Former[node]
 	if member || former {
 		poll, _ := a.pools.poll.Get()
-		checks, definitions := a.services.results()
+		checks, definitions := a.checks.Results()
 		a.cache.saver.Set(saved.Knowledge{Node: node, Keys: keys, Checks: checks, Definitions: definitions, Instances: poll.Instances})
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // loggers are the packages whose lines the agent logs.
 var loggers = []string{
-	".", "../agent", "../agent/vip", "../agent/link", "../agent/hostwatch", "../system/health", "../agent/hook", "../system/daemon", "../system/nomad",
+	".", "../agent", "../agent/checks", "../agent/vip", "../agent/link", "../agent/hostwatch", "../system/health", "../agent/hook", "../system/daemon", "../system/nomad",
 	"../agent/failover", "../report/history", "../agent/saved", "../report/status", "../report/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 
