@@ -93,7 +93,7 @@ func TestCheckRetriesSlowDownAfterLastingErrors(t *testing.T) {
 // A Consul agent that starts tells the servers of an expired check some 30 ms after it begins
 // to listen.
 func TestCheckRetriesRefusedConnectionQuickly(t *testing.T) {
-	c := ttlCheck{process: &Keeper{cfg: Config{CheckTTL: 3 * time.Second}}}
+	c := ttlCheck{process: &Process{cfg: Config{CheckTTL: 3 * time.Second}}}
 	refused := fmt.Errorf("refreshing: %w", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", unix.ECONNREFUSED)})
 	for range 100 {
 		assert.LessOrEqual(t, c.pause(refused, time.Second), connectRetry)

@@ -16,7 +16,7 @@ import (
 // a keeper has at least 10 s after Consul's return to create a session and acquire its lock.
 const outageGrace = 15 * time.Second
 
-// Contact is what a Keeper knows of Consul and of its own session, at one moment.
+// Contact is what a Process knows of Consul and of its own session, at one moment.
 type Contact struct {
 	Node    string        // this agent's name; empty until the local Consul agent has answered
 	Session string        // empty: there is none
@@ -33,14 +33,14 @@ type Contact struct {
 // Period is a span of time.
 type Period struct{ From, Until time.Time }
 
-// contact tracks whether Consul answers. Its durations are times on the Keeper's clock. It is safe for concurrent use.
+// contact tracks whether Consul answers. Its durations are times on the Process's clock. It is safe for concurrent use.
 type contact struct {
 	agent   gaps                // pauses between the answers of the local Consul agent
 	leader  watermark           // when the latest request that Consul's leader answered was sent
 	failing latest.Latest[bool] // the latest request had no answer; set with mu locked
 
 	mu          sync.Mutex // guards all following fields
-	known       Contact    // Keeper.Contact adds the fields of the session
+	known       Contact    // Process.Contact adds the fields of the session
 	silentSince time.Time  // since when queries have had no answer; zero: the latest had one
 	outage      outage
 }

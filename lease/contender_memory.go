@@ -10,7 +10,7 @@ import (
 const ownerMemoryLasts = 10 * time.Second
 
 // ownerMemory passes the owners that a closed Contender knew to the one that replaces it, as when an interface is created anew.
-// If the lock's key has been erased, nothing else names them. Its times are on the Keeper's clock.
+// If the lock's key has been erased, nothing else names them. Its times are on the Process's clock.
 type ownerMemory struct {
 	byName map[string][]kv.Before
 	until  time.Duration

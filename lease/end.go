@@ -18,24 +18,24 @@ var (
 	ErrSessionLost = cause.RemovedLock.Errorf("session lost")
 )
 
-// Kind says what ended a hold.
-type Kind int
+// EndKind says what ended a hold.
+type EndKind int
 
 // The kinds of ends.
 const (
-	Stopped     Kind = iota // the context of Hold ended
-	Transferred             // the lock is a successor's, as intended
-	Released                // an operator requested it, or pinned the lock to nobody
-	SteppedDown             // the function ended by itself
-	LockLost                // the lock is lost, the session is not
-	SessionLost             // the session is lost, and all locks with it
-	Taken                   // another member stole the lock, because this host did not answer on the wire
+	Stopped     EndKind = iota // the context of Hold ended
+	Transferred                // the lock is a successor's, as intended
+	Released                   // an operator requested it, or pinned the lock to nobody
+	SteppedDown                // the function ended by itself
+	LockLost                   // the lock is lost, the session is not
+	SessionLost                // the session is lost, and all locks with it
+	Taken                      // another member stole the lock, because this host did not answer on the wire
 )
 
 // End is how a hold ended.
 type End struct {
-	Kind Kind
-	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Left].Reason with SteppedDown,
+	Kind EndKind
+	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Result].Reason with SteppedDown,
 	// and the cause of the context with Stopped.
 	Reason error
 	// Clean: the function left nothing behind that may still use the lock.
@@ -65,9 +65,9 @@ func deferTransfer(record kv.Record, reason error) End {
 	return end
 }
 
-// Left is the result of the function that Hold runs. The zero Left is that of a
+// Result is what is left by the function that Hold runs. The zero Result is that of a
 // function whose context ended and that undid everything.
-type Left struct {
+type Result struct {
 	// Reason is why the function ended by itself; nil: its context ended.
 	Reason error
 	// Unclean: this host may still use the address. The next owner needs a proof of release.
@@ -79,4 +79,4 @@ type Left struct {
 	SuccessorSilent bool
 }
 
-func (l Left) clean() bool { return !l.Unclean && l.Contested == nil }
+func (r Result) clean() bool { return !r.Unclean && r.Contested == nil }

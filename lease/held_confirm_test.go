@@ -193,7 +193,7 @@ func TestAHandoverAmongManyKeysIsConfirmedByReadingOneKey(t *testing.T) {
 		h.acquired()
 		o := b.second()
 		time.AfterFunc(3*time.Second, func() { h.cancel(errors.New("done")) })
-		end := o.run(ours, func(ctx context.Context, held *Held) Left {
+		end := o.run(ours, func(ctx context.Context, held *Held) Result {
 			time.Sleep(2 * time.Second)
 			lists := b.slowProofs()
 			assert.NoError(b.t, held.Confirm(ctx, held.Now()))
@@ -208,7 +208,7 @@ func TestAHandoverAmongManyKeysIsConfirmedByReadingOneKey(t *testing.T) {
 			b.consul.Delete(lockKey)
 			assert.Error(b.t, held.Confirm(ctx, held.Now()))
 			b.consul.Delay(nil)
-			return Left{}
+			return Result{}
 		})
 		assert.Equal(b.t, LockLost, end.Kind)
 		sleep(5 * time.Second)

@@ -13,12 +13,12 @@ const maxKeepers = 4
 // silentOwners are the previous owners that did not answer when this process bound the address. It is safe for
 // concurrent use.
 type silentOwners struct {
-	process *Keeper
+	process *Process
 	began   uint64 // the index of the State in which the lock was acquired
 
 	mu     sync.Mutex // guards all following fields
 	owners kv.PreviousOwners
-	since  time.Duration // on the Keeper's clock
+	since  time.Duration // on the Process's clock
 	lasts  time.Duration // until their kernels remove an address that no process refreshes
 }
 

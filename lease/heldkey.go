@@ -13,7 +13,7 @@ import (
 
 // heldKey is the key of a held lock, as this process has last written or seen it. It belongs to the hold.
 type heldKey struct {
-	process *Keeper
+	process *Process
 	session *session
 	name    string
 	log     hclog.Logger

@@ -58,10 +58,10 @@ func (b *instance) detainAnd(happens func()) (arrive func()) {
 }
 
 // served is a hold's function that serves and ends at once.
-func served(why error) func(context.Context, *Held) Left {
-	return func(_ context.Context, h *Held) Left {
+func served(why error) func(context.Context, *Held) Result {
+	return func(_ context.Context, h *Held) Result {
 		h.Bound(0)
-		return Left{Reason: why}
+		return Result{Reason: why}
 	}
 }
 
@@ -87,9 +87,9 @@ func TestLateTransferIsIgnored(t *testing.T) {
 	bubble(t, func(b *instance) {
 		fail, result := make(chan error), make(chan End)
 		go func() {
-			result <- b.run(ours, func(_ context.Context, h *Held) Left {
+			result <- b.run(ours, func(_ context.Context, h *Held) Result {
 				h.Bound(0)
-				return Left{Reason: <-fail}
+				return Result{Reason: <-fail}
 			})
 		}()
 		sleep(5 * time.Second)
@@ -119,7 +119,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 	bubble(t, func(b *instance) {
 		why := errors.New("carrier lost")
 		var once sync.Once
-		end := b.run(ours, func(_ context.Context, h *Held) Left {
+		end := b.run(ours, func(_ context.Context, h *Held) Result {
 			h.Bound(0)
 			b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 				if r.URL.Path == "/v1/kv/p/" {
@@ -135,7 +135,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 				}
 				return false
 			})
-			return Left{Reason: why}
+			return Result{Reason: why}
 		})
 		require.Equal(t, why, end.Reason)
 		b.consul.Put(lockKey, `{"state":"held","node":"h2"}`, "other")
@@ -152,7 +152,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 func TestReleaseLeavesALaterTransfer(t *testing.T) {
 	bubble(t, func(b *instance) {
 		var once sync.Once
-		b.run(ours, func(_ context.Context, h *Held) Left {
+		b.run(ours, func(_ context.Context, h *Held) Result {
 			h.Bound(0)
 			transferred := kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Session: h.session.id}
 			b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
@@ -161,7 +161,7 @@ func TestReleaseLeavesALaterTransfer(t *testing.T) {
 				}
 				return false
 			})
-			return Left{Reason: errors.New("carrier lost")}
+			return Result{Reason: errors.New("carrier lost")}
 		})
 		b.consul.On(nil)
 		assert.NotEmpty(t, b.consul.Get(lockKey).Session)
@@ -174,11 +174,11 @@ func TestOverwrittenAndUnclean(t *testing.T) {
 		serving := make(chan struct{})
 		ended := make(chan End, 1)
 		go func() {
-			ended <- b.run(ours, func(ctx context.Context, h *Held) Left {
+			ended <- b.run(ours, func(ctx context.Context, h *Held) Result {
 				h.Bound(0)
 				close(serving)
 				<-ctx.Done()
-				return Left{Unclean: true}
+				return Result{Unclean: true}
 			})
 		}()
 		<-serving
@@ -263,7 +263,7 @@ func withDeadSuccessor(b *instance, leave func(stop func()), meanwhile func()) {
 	b.consul.Begin("s2", sessionName)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	end := b.contender(ours).Hold(ctx, func(ctx context.Context, h *Held) Left {
+	end := b.contender(ours).Hold(ctx, func(ctx context.Context, h *Held) Result {
 		h.Bound(0)
 		member := kv.Member{Node: "h2", Session: "s2", VIPs: map[string]int{ours.Name: 100}}
 		b.consul.Put("p/.members/h2", string(member.Encode()), "s2")
@@ -272,7 +272,7 @@ func withDeadSuccessor(b *instance, leave func(stop func()), meanwhile func()) {
 		<-ctx.Done()
 		time.Sleep(500 * time.Millisecond)
 		meanwhile()
-		return Left{SuccessorSilent: true}
+		return Result{SuccessorSilent: true}
 	})
 	require.Equal(b.t, Transferred, end.Kind)
 }

@@ -88,7 +88,7 @@ func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.R
 }
 
 // final is the record with which the lock is released.
-func (r *records) final(reason error, left Left) kv.Record {
+func (r *records) final(reason error, left Result) kv.Record {
 	held := r.held
 	if left.clean() && !held.isBound() && held.Previous.State != kv.RecordUnknown {
 		unserved := held.Previous.Unserved()

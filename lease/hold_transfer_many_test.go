@@ -15,8 +15,8 @@ import (
 
 // stopHolding has b hold n locks that a second member contends for, lets Consul be slow, and stops b. It returns
 // how many holds have ended in each way.
-func stopHolding(b *instance, n int, slow func(*http.Request)) map[Kind]int {
-	ends := make(chan Kind, 2*n)
+func stopHolding(b *instance, n int, slow func(*http.Request)) map[EndKind]int {
+	ends := make(chan EndKind, 2*n)
 	holdAll := func(on *instance) (stop func()) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var holding sync.WaitGroup
@@ -32,7 +32,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[Kind]int {
 	stopSecond := holdAll(o)
 	b.consul.Delay(slow)
 	stop()
-	count := map[Kind]int{}
+	count := map[EndKind]int{}
 	for range n {
 		count[<-ends]++
 	}
@@ -47,7 +47,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[Kind]int {
 func TestManyLocksAreAllTransferredAtAStop(t *testing.T) {
 	bubble(t, func(b *instance) {
 		const n = 4 * transfersPerTimeout
-		assert.Equal(b.t, map[Kind]int{Transferred: n}, stopHolding(b, n, func(r *http.Request) {
+		assert.Equal(b.t, map[EndKind]int{Transferred: n}, stopHolding(b, n, func(r *http.Request) {
 			if r.URL.Path == "/v1/txn" {
 				time.Sleep(400 * time.Millisecond)
 			}
@@ -66,7 +66,7 @@ func TestAStopTreatsAnUnansweredTransferAsDone(t *testing.T) {
 		return true
 	}})
 	bubbleLogging(t, log, func(b *instance) {
-		assert.Equal(b.t, map[Kind]int{Transferred: 1}, stopHolding(b, 1, func(r *http.Request) {
+		assert.Equal(b.t, map[EndKind]int{Transferred: 1}, stopHolding(b, 1, func(r *http.Request) {
 			if r.URL.Path == "/v1/txn" || r.URL.Query().Has("recurse") {
 				time.Sleep(2 * transferTimeout)
 			}
@@ -74,8 +74,8 @@ func TestAStopTreatsAnUnansweredTransferAsDone(t *testing.T) {
 	})
 }
 
-func serveUntilTheEnd(ctx context.Context, held *Held) Left {
+func serveUntilTheEnd(ctx context.Context, held *Held) Result {
 	held.Bound(0)
 	<-ctx.Done()
-	return Left{}
+	return Result{}
 }

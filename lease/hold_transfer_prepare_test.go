@@ -43,7 +43,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 	for name, end := range map[string]struct {
 		leave  func(b *instance, h *holdCall)
 		alone  bool // no other member is there
-		kind   Kind
+		kind   EndKind
 		reason string
 	}{
 		"drained":               {func(b *instance, _ *holdCall) { b.drain("h1") }, false, Transferred, kv.ErrDrained.Error()},
@@ -102,10 +102,10 @@ func TestPrepareIsForServedLocks(t *testing.T) {
 		c := b.contender(p.lock(time.Hour))
 		running, ended := make(chan struct{}), make(chan End)
 		go func() {
-			ended <- c.Hold(ctx, func(ctx context.Context, _ *Held) Left {
+			ended <- c.Hold(ctx, func(ctx context.Context, _ *Held) Result {
 				close(running)
 				<-ctx.Done()
-				return Left{}
+				return Result{}
 			})
 		}()
 		<-running

@@ -15,13 +15,13 @@ import (
 )
 
 // stoppingFirst stops a hold of h1, whose function returns the given result after a second. It returns the hold of h2.
-func stoppingFirst(t *testing.T, left Left, test func(end End, next *Held)) {
+func stoppingFirst(t *testing.T, left Result, test func(end End, next *Held)) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		ctx, stop := context.WithCancelCause(context.Background())
 		c, ended := b.process.Contend(ours), make(chan End)
 		defer c.Close()
 		go func() {
-			ended <- c.Hold(ctx, func(ctx context.Context, h *Held) Left {
+			ended <- c.Hold(ctx, func(ctx context.Context, h *Held) Result {
 				h.Bound(0)
 				<-ctx.Done()
 				time.Sleep(time.Second)
@@ -43,7 +43,7 @@ func stoppingFirst(t *testing.T, left Left, test func(end End, next *Held)) {
 }
 
 func TestStopFirstTransfersAfterTheUnbind(t *testing.T) {
-	stoppingFirst(t, Left{}, func(end End, next *Held) {
+	stoppingFirst(t, Result{}, func(end End, next *Held) {
 		assert.Equal(t, Transferred, end.Kind)
 		assert.NotNil(t, end.Handover.At, "the function must not wait for ready")
 		assert.Equal(t, kv.RecordHandover, next.Previous.State)
@@ -53,7 +53,7 @@ func TestStopFirstTransfersAfterTheUnbind(t *testing.T) {
 }
 
 func TestStopFirstDoesNotVouchForAFailedUnbind(t *testing.T) {
-	stoppingFirst(t, Left{Unclean: true}, func(_ End, next *Held) {
+	stoppingFirst(t, Result{Unclean: true}, func(_ End, next *Held) {
 		require.Len(t, next.Before, 1)
 		assert.Equal(t, "h1", next.Before[0].Node)
 	})

@@ -25,7 +25,7 @@ type penalty struct {
 	taken  int           // the number of stolen locks since the start of the process
 	until  time.Duration // the end of the latest penalty
 	length time.Duration // of the latest penalty; 0: there was none
-	spared []string      // the groups for which the penalty does not count: see [Keeper.outrankVictim]
+	spared []string      // the groups for which the penalty does not count: see [Process.outrankVictim]
 }
 
 // begin records a steal at the time now, and reports whether a penalty begins. A steal during a penalty prolongs it.
@@ -70,11 +70,11 @@ func (s *penalty) applyTo(m kv.Member) {
 
 // outrankVictim ends this host's penalty for a group from which it has just stolen a lock. If both hosts ranked last, the group
 // might gather at the victim, whose link has failed more recently.
-func (k *Keeper) outrankVictim(group string) {
-	if group == "" || k.penaltyLeft() == 0 {
+func (p *Process) outrankVictim(group string) {
+	if group == "" || p.penaltyLeft() == 0 {
 		return
 	}
-	k.contenders.change(func(a *contenders) {
+	p.contenders.change(func(a *contenders) {
 		if !slices.Contains(a.penalty.spared, group) {
 			a.penalty.spared = append(a.penalty.spared, group)
 		}

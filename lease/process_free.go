@@ -14,9 +14,9 @@ import (
 //
 // The write requires our own session to be alive. If it is this host that is cut off, every holder seems silent, and a write
 // that arrives after the network has healed would free the lock of a healthy owner.
-func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason error) {
-	v, _ := k.State()
-	own, _ := k.session.Get()
+func (p *Process) Free(ctx context.Context, name string, index uint64, reason error) {
+	v, _ := p.State()
+	own, _ := p.session.Get()
 	if v == nil || own == nil {
 		return
 	}
@@ -30,10 +30,10 @@ func (k *Keeper) Free(ctx context.Context, name string, index uint64, reason err
 	record := l.Record.Orphaned()
 	record.At, record.Unheard = wallClock(), v.Unheard(record.Node)
 	record.Reason, record.Cause = reason.Error(), string(cause.Of(reason))
-	ops := append(k.moveLock(name, index, l.Session, "", record), consul.HeldBy(k.keys.Member(k.Node()), own.id))
-	if _, err := k.commit(ctx, ops...); err != nil {
-		k.log.Debug("lock not freed", "vip", name, "error", err)
+	ops := append(p.moveLock(name, index, l.Session, "", record), consul.HeldBy(p.keys.Member(p.Node()), own.id))
+	if _, err := p.commit(ctx, ops...); err != nil {
+		p.log.Debug("lock not freed", "vip", name, "error", err)
 		return
 	}
-	k.log.Warn("lock freed for a holder that does not reach Consul", "vip", name, "node", record.Node, "reason", reason)
+	p.log.Warn("lock freed for a holder that does not reach Consul", "vip", name, "node", record.Node, "reason", reason)
 }

@@ -14,7 +14,7 @@ import (
 // way, and an election of Consul's leader. A later record may be about an instance on another node.
 const departureLasts = 10 * time.Second
 
-// departure says that a service has left this node, at a time on the Keeper's clock.
+// departure says that a service has left this node, at a time on the Process's clock.
 type departure struct {
 	service string
 	at      time.Duration
@@ -30,22 +30,22 @@ func (a *contenders) recentDepartures(now time.Duration) map[string]departure {
 
 // giveBack notes in the records of free locks that their service has left, unless a member still wants them. Such a lock was
 // released before, as for a failed check. Without the note it would look like that of a service whose agent has stopped.
-func (k *Keeper) giveBack(s *session, v *kv.State, departures map[string]departure) {
+func (p *Process) giveBack(s *session, v *kv.State, departures map[string]departure) {
 	var g errgroup.Group
 	for name, d := range departures {
 		l := v.Locks[name]
 		// The write raises the key's index, by which the next owner would have recognized a restored record.
-		record, changed := unlessRestored(v, l.Record.Orphaned(), l.Index).GiveBack(d.service, k.Node(), wallClock())
+		record, changed := unlessRestored(v, l.Record.Orphaned(), l.Index).GiveBack(d.service, p.Node(), wallClock())
 		if !changed || l.Session != "" || len(v.Interests(name)) > 0 {
 			continue
 		}
 		g.Go(func() error {
-			release := consul.Release(k.keys.Lock(name), record.Encode(), s.id)
-			_, err := k.commit(s.ctx, append(k.moveLock(name, l.Index, "", s.id, record), release)...)
+			release := consul.Release(p.keys.Lock(name), record.Encode(), s.id)
+			_, err := p.commit(s.ctx, append(p.moveLock(name, l.Index, "", s.id, record), release)...)
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
-		k.log.Debug("could not give back every lock", "error", err)
+		p.log.Debug("could not give back every lock", "error", err)
 	}
 }

@@ -26,9 +26,9 @@ func (b *instance) contendUnserved(lock Lock) (end func(why error)) {
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	c, ended := b.contender(lock), make(chan End, 1)
 	go func() {
-		ended <- c.Hold(ctx, func(ctx context.Context, _ *Held) Left {
+		ended <- c.Hold(ctx, func(ctx context.Context, _ *Held) Result {
 			<-ctx.Done()
-			return Left{}
+			return Result{}
 		})
 	}()
 	return func(why error) {

@@ -13,8 +13,8 @@ var ErrIdentityChanged = errors.New("the Consul agent has another node ID or add
 
 // Rest prepares this process for being replaced by one that adopts its session: from now on it takes no lock, and begins
 // no transfer. It returns once no takeover or handover is under way, or ctx ends, with the number of locks that it holds.
-func (k *Keeper) Rest(ctx context.Context) (held int) {
-	a := &k.contenders
+func (p *Process) Rest(ctx context.Context) (held int) {
+	a := &p.contenders
 	a.change(func(a *contenders) {
 		a.restarting.Store(true)
 		a.wakeAll()
@@ -37,18 +37,18 @@ func (k *Keeper) Rest(ctx context.Context) (held int) {
 }
 
 // AnnounceRestart follows Rest. It returns nil once the member key shows that this process takes no further lock, so that the
-// process may end without stopping the Keeper. finished becomes [Legacy].Planned. The error is [ErrIdentityChanged], or the
+// process may end without stopping the Process. finished becomes [Inheritance].Planned. The error is [ErrIdentityChanged], or the
 // cause of ctx.
-func (k *Keeper) AnnounceRestart(ctx context.Context, finished bool) error {
-	k.contenders.change(func(a *contenders) { a.finished = finished })
-	since := k.now()
-	identity := k.currentIdentity(ctx)
+func (p *Process) AnnounceRestart(ctx context.Context, finished bool) error {
+	p.contenders.change(func(a *contenders) { a.finished = finished })
+	since := p.now()
+	identity := p.currentIdentity(ctx)
 	for {
-		v, changed := k.latest.Get()
-		if s, _ := k.session.Get(); s != nil && v.State != nil {
-			entry, _, _ := k.contenders.member()
-			m := v.Members[k.Node()]
-			if m.Session == s.id && m.Restarts == finished && len(m.VIPs) == len(entry.VIPs) && k.Answers(ctx, since) {
+		v, changed := p.latest.Get()
+		if s, _ := p.session.Get(); s != nil && v.State != nil {
+			entry, _, _ := p.contenders.member()
+			m := v.Members[p.Node()]
+			if m.Session == s.id && m.Restarts == finished && len(m.VIPs) == len(entry.VIPs) && p.Answers(ctx, since) {
 				if m.Agent.Differs(identity) {
 					return ErrIdentityChanged
 				}

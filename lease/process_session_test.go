@@ -38,7 +38,7 @@ func (w withToken) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.RoundTripper.RoundTrip(r)
 }
 
-// on runs a Keeper with this Consul agent. Its token is the node's name.
+// on runs a Process with this Consul agent. Its token is the node's name.
 func on(t *testing.T, a *simconsul.Agent, checkTTL time.Duration) *instance {
 	t.Helper()
 	b := &instance{t: t, start: time.Now().Add(1), contenders: map[string]*Contender{}}

@@ -138,7 +138,7 @@ func TestHoldOffDelaysNoOtherMember(t *testing.T) {
 		b.consul.Put(lockKey, `{"state":"handover","from":"h2","node":"h1","session":"`+member+`"}`, member)
 		h.acquired()
 		end := <-next.result
-		require.Contains(t, []Kind{Transferred, LockLost}, end.Kind, "it may only see what h1 makes of it")
+		require.Contains(t, []EndKind{Transferred, LockLost}, end.Kind, "it may only see what h1 makes of it")
 		synctest.Wait()
 		assert.Contains(t, string(b.consul.Get("p/.members/h1").Value), vip)
 		h.stops("done")
@@ -279,7 +279,7 @@ func TestPinnedToNobodyBeforeItIsServed(t *testing.T) {
 
 func TestUncleanReleaseOnRequest(t *testing.T) {
 	bubble(t, func(b *instance) {
-		served, ended := b.holdUntil(Left{Unclean: true})
+		served, ended := b.holdUntil(Result{Unclean: true})
 		<-served
 		b.consul.Put(pinKey, kv.Nobody, "")
 		require.False(t, (<-ended).Clean)

@@ -33,7 +33,7 @@ type session struct {
 	adoptions []int64 // for the member key
 	enrolled  writeID // the write that has counted the adoption
 
-	// Times on the Keeper's clock.
+	// Times on the Process's clock.
 	created         time.Duration // when the request to create it was sent
 	joinWaitUntil   atomic.Int64  // a time.Duration: until then free locks are left alone
 	holdDeadline    atomic.Int64  // a time.Duration: see deadline

@@ -12,10 +12,10 @@ import (
 
 // newHold prepares a hold and its first record, which follows previous. It writes nothing.
 func (w *waiter) newHold(v observed, s *session, previous kv.Record, lock *Lock) *holdLoop {
-	k := w.process
+	p := w.process
 	record := previous.Next(kv.Record{
-		State: kv.RecordHeld, Node: k.Node(), Owner: lock.Owner, Since: wallClock(),
-		Session: s.id, TTL: k.cfg.SessionTTL.String(), Version: k.cfg.Version, Keep: lock.keepValue(""), Moved: previous.MovedFrom("", 0),
+		State: kv.RecordHeld, Node: p.Node(), Owner: lock.Owner, Since: wallClock(),
+		Session: s.id, TTL: p.cfg.SessionTTL.String(), Version: p.cfg.Version, Keep: lock.keepValue(""), Moved: previous.MovedFrom("", 0),
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	record.Service = lock.Service
@@ -28,9 +28,9 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, lock *Lock)
 	}
 	held := &Held{
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
-		contender: w.Contender, process: k, session: s, bound: make(chan struct{}), silent: silentOwners{process: k, began: v.Index},
+		contender: w.Contender, process: p, session: s, bound: make(chan struct{}), silent: silentOwners{process: p, began: v.Index},
 	}
-	key := heldKey{process: k, session: s, name: w.name, log: w.log, known: &held.known, wanted: &w.wanted, written: writeID{history: v.History}, seen: v.sent}
+	key := heldKey{process: p, session: s, name: w.name, log: w.log, known: &held.known, wanted: &w.wanted, written: writeID{history: v.History}, seen: v.sent}
 	return &holdLoop{held: held, key: key, records: records{held: held, current: record}}
 }
 
@@ -40,20 +40,20 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, lock *Lock)
 // With thousands of locks, the write may be queued for seconds. It is dropped if the key changes meanwhile, because a
 // refused write costs Consul as much as a committed one.
 func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, h *holdLoop) (*holdLoop, time.Duration) {
-	k := w.process
-	began, queued := k.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
+	p := w.process
+	began, queued := p.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
 	sent, changed := began, false
 	unchanged := func() bool {
-		v, _ := k.latest.Get()
+		v, _ := p.latest.Get()
 		sent, changed = began+time.Since(queued), v.Locks[w.name].Index != l.Index
 		return !changed
 	}
-	index, err := k.consul.CommitIf(ctx, unchanged, k.moveLock(w.name, l.Index, "", s.id, h.records.current)...)
-	k.contact.noteWrite(ctx, err, began, k.now())
+	index, err := p.consul.CommitIf(ctx, unchanged, p.moveLock(w.name, l.Index, "", s.id, h.records.current)...)
+	p.contact.noteWrite(ctx, err, began, p.now())
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
-		return h.acquired(index, sent, k.now()-began), retryNow
+		return h.acquired(index, sent, p.now()-began), retryNow
 	case changed:
 		return nil, retryNow
 	case ctx.Err() != nil:
@@ -64,7 +64,7 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, h *holdL
 		// foreign session, whose end no query reports.
 		w.log.Debug("lock not acquired", "error", err)
 		again := consul.Jitter(2 * time.Second)
-		w.free.from = k.now() + again
+		w.free.from = p.now() + again
 		return nil, again
 	}
 	w.failures.Record(err)
@@ -126,10 +126,10 @@ func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l 
 // forward passes on a lock that was transferred to this process although it is ineligible: back to its owner, which
 // still serves, or to another member, or to nobody. A lock is forwarded only once.
 func (w *waiter) forward(ctx context.Context, v observed, s *session, l kv.Lock, why error) {
-	k := w.process
+	p := w.process
 	record, to := w.forwardTo(v.State, l.Record, why)
 	w.log.Warn("cannot take the lock, forwarding it", "to", record.Node, "reason", why)
-	index, err := k.commit(ctx, k.moveLock(w.name, l.Index, s.id, to, record)...)
+	index, err := p.commit(ctx, p.moveLock(w.name, l.Index, s.id, to, record)...)
 	switch {
 	case err == nil:
 		w.failures.Record(nil)

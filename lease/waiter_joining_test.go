@@ -26,10 +26,10 @@ func TestAMemberJoinsDuringAConflict(t *testing.T) {
 				}
 				release := time.Now().Add(10 * time.Second)
 				go func() {
-					owner.run(with(10), func(_ context.Context, h *Held) Left {
+					owner.run(with(10), func(_ context.Context, h *Held) Result {
 						h.Bound(0)
 						time.Sleep(time.Until(release))
-						return Left{Reason: errors.New("a conflict"), Contested: &kv.Contested{MAC: "02:00:00:00:ff:01"}}
+						return Result{Reason: errors.New("a conflict"), Contested: &kv.Contested{MAC: "02:00:00:00:ff:01"}}
 					})
 					time.Sleep(exit)
 					owner.process.Leave()

@@ -75,7 +75,7 @@ type earlyTries struct {
 	mac       string
 	since     time.Time // see [kv.Contested]
 	count     int
-	notBefore time.Duration // on the Keeper's clock
+	notBefore time.Duration // on the Process's clock
 }
 
 // meet starts anew if c is another conflict.

@@ -41,11 +41,11 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 				c := b.contender(lock)
 				for range tt.waits {
 					began := time.Now()
-					c.Hold(b.t.Context(), func(_ context.Context, h *Held) Left {
+					c.Hold(b.t.Context(), func(_ context.Context, h *Held) Result {
 						waits = append(waits, time.Since(began).Round(s))
 						assert.False(b.t, asking, "the question outlasts the wait")
 						assert.True(b.t, h.Vacant, "another machine may have replaced the stranger")
-						return Left{Reason: assert.AnError, Contested: &kv.Contested{MAC: stranger, Tries: h.Contested.Tries + 1}}
+						return Result{Reason: assert.AnError, Contested: &kv.Contested{MAC: stranger, Tries: h.Contested.Tries + 1}}
 					})
 				}
 				assert.Equal(b.t, tt.waits, waits)

@@ -68,11 +68,11 @@ func TestAVacantLockIsNotServedBeforeItIsBound(t *testing.T) {
 			s, _ := b.process.State()
 			return s.ServedBy(vip)
 		}
-		b.run(ours, func(_ context.Context, h *Held) Left {
+		b.run(ours, func(_ context.Context, h *Held) Result {
 			assert.Empty(t, served())
 			h.Bound(0)
 			assert.Equal(t, "h1", served())
-			return Left{}
+			return Result{}
 		})
 	})
 }

@@ -19,7 +19,7 @@ var restartMutations = []mutation{
 	{
 		"a crash counts as a planned restart",
 		"lease/process_adopt.go",
-		"legacy.Planned || m.Restarts", "true",
+		"inheritance.Planned || m.Restarts", "true",
 		"the hooks of .* know that it has", "^killed and",
 	},
 	{

@@ -195,8 +195,8 @@ func (a *agent) planned(addr netip.Addr) bool {
 			return false // the lock reached that process only as it ended
 		}
 	}
-	legacy, _ := a.member.Legacy()
-	return legacy != nil && legacy.Planned && legacy.Locks[addr.String()]
+	inheritance, _ := a.member.Inheritance()
+	return inheritance != nil && inheritance.Planned && inheritance.Locks[addr.String()]
 }
 
 // resultsLast is for how long after a planned restart the results of the previous process's checks count.

@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// Locks is Consul as this process knows it: *lease.Keeper.
+// Locks is Consul as this process knows it: *lease.Process.
 type Locks interface {
 	State() (*kv.State, <-chan struct{})
 	Node() string

@@ -62,7 +62,7 @@ func TestConflictPolicies(t *testing.T) {
 				if errors.As(o.err, &e) {
 					assert.Equal(t, strangerMAC, e.MAC)
 					assert.Equal(t, test.policy == config.ConflictQuit, e.Quit)
-					assert.Equal(t, lease.Left{Reason: o.err, Contested: &kv.Contested{MAC: strangerMAC.String()}}, o.left())
+					assert.Equal(t, lease.Result{Reason: o.err, Contested: &kv.Contested{MAC: strangerMAC.String()}}, o.left())
 				}
 			})
 		})

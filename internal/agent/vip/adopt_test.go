@@ -16,10 +16,10 @@ import (
 )
 
 // adopt follows a planned restart.
-func (f *fakeVIP) adopt(legacy *lease.Legacy, l *Leftover) {
+func (f *fakeVIP) adopt(inheritance *lease.Inheritance, l *Leftover) {
 	f.vip.Adopt(PreviousProcess{
-		Legacy:  func() (*lease.Legacy, <-chan struct{}) { return legacy, nil },
-		Planned: func(netip.Addr) bool { return true }, Now: f.Now, Leftover: l,
+		Inheritance: func() (*lease.Inheritance, <-chan struct{}) { return inheritance, nil },
+		Planned:     func(netip.Addr) bool { return true }, Now: f.Now, Leftover: l,
 	})
 }
 
@@ -105,7 +105,7 @@ func TestHowLongALeftoverStays(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.adopt(&lease.Legacy{}, &Leftover{Address: f, Until: lifetime})
+			f.adopt(&lease.Inheritance{}, &Leftover{Address: f, Until: lifetime})
 			test.change(f)
 			f.vip.adopter.run(t.Context())
 			assert.Equal(t, test.stays, f.Now(), name)
@@ -121,7 +121,7 @@ func TestHowLongALeftoverStays(t *testing.T) {
 func TestUnboundAddressThatIsNotAdopted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeVIP(func(c *config.VIP) { c.Unbound = true })
-		f.adopt(&lease.Legacy{Reconfigured: true}, nil)
+		f.adopt(&lease.Inheritance{Reconfigured: true}, nil)
 		f.vip.adopter.run(t.Context())
 		assert.Equal(t, f.vip.Config().DeadMan, f.Now())
 		assert.Equal(t, []config.HookEvent{config.HookReleased}, f.hookKinds())

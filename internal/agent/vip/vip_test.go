@@ -46,7 +46,7 @@ func TestLoggerShowsTheCurrentState(t *testing.T) {
 
 // TestEndOfAHold is the table of what ends the process.
 func TestEndOfAHold(t *testing.T) {
-	lost := func(kind lease.Kind, err error) lease.End { return lease.End{Kind: kind, Reason: err} }
+	lost := func(kind lease.EndKind, err error) lease.End { return lease.End{Kind: kind, Reason: err} }
 	stepped := func(how how, err error) (lease.End, outcome) {
 		return lease.End{Kind: lease.SteppedDown, Reason: err}, outcome{how: how, err: err}
 	}
