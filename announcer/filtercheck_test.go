@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var trialOfPeer = Trial{Addr: vip, Owner: peerHost, Source: source, Pause: 500 * time.Millisecond}
+var trialOfPeer = FilterCheck{Addr: vip, Owner: peerHost, Source: source, Pause: 500 * time.Millisecond}
 
 // drop makes the switch drop some of the frames that the socket sends.
 func (f *fakeSocket) drop(drops func(sentFrame) bool) {
@@ -29,14 +29,14 @@ func TestTryProbes(t *testing.T) {
 	for name, test := range map[string]struct {
 		drops  func(sentFrame) bool
 		pings  pingRule
-		want   Passages
+		want   FilterResults
 		frames int
 	}{
-		"healthy":    {func(sentFrame) bool { return false }, nil, Passages{PassageOpen, PassageOpen}, 2 * trialAnswers},
-		"broadcasts": {isBroadcast, nil, Passages{PassageOpen, PassageDropped}, trialAnswers + trialMisses},
-		"unicasts":   {func(f sentFrame) bool { return !isBroadcast(f) }, nil, Passages{PassageDropped, PassageOpen}, trialAnswers + trialMisses},
-		"both":       {func(sentFrame) bool { return true }, nil, Passages{PassageDropped, PassageDropped}, 2 * trialMisses},
-		"and pings":  {func(sentFrame) bool { return true }, dropVIP, Passages{}, 0},
+		"healthy":    {func(sentFrame) bool { return false }, nil, FilterResults{FilterOpen, FilterOpen}, 2 * trialAnswers},
+		"broadcasts": {isBroadcast, nil, FilterResults{FilterOpen, FilterDropped}, trialAnswers + trialMisses},
+		"unicasts":   {func(f sentFrame) bool { return !isBroadcast(f) }, nil, FilterResults{FilterDropped, FilterOpen}, trialAnswers + trialMisses},
+		"both":       {func(sentFrame) bool { return true }, nil, FilterResults{FilterDropped, FilterDropped}, 2 * trialMisses},
+		"and pings":  {func(sentFrame) bool { return true }, dropVIP, FilterResults{}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPingScene(t, func(t *testing.T, s pingScene) {
@@ -62,7 +62,7 @@ func TestTryProbesCountsOnlyAnswers(t *testing.T) {
 		})
 		got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
 		require.NoError(t, err)
-		require.Equal(t, Passages{PassageDropped, PassageDropped}, got)
+		require.Equal(t, FilterResults{FilterDropped, FilterDropped}, got)
 	})
 }
 
@@ -77,7 +77,7 @@ func TestTryProbesIgnoresSingleAnswers(t *testing.T) {
 		})
 		got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
 		require.NoError(t, err)
-		require.Equal(t, Passages{PassageDropped, PassageDropped}, got)
+		require.Equal(t, FilterResults{FilterDropped, FilterDropped}, got)
 	})
 }
 
@@ -88,7 +88,7 @@ func TestTryProbesOfAnOwnerThatLeaves(t *testing.T) {
 			defer time.AfterFunc(after, func() { s.peer.set(vip, false) }).Stop()
 			got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
 			require.NoError(t, err)
-			require.NotContains(t, []Passage{got.Unicast, got.Broadcast}, PassageDropped, "it left after %s", after)
+			require.NotContains(t, []FilterResult{got.Unicast, got.Broadcast}, FilterDropped, "it left after %s", after)
 		})
 	}
 }
@@ -103,7 +103,7 @@ func TestTryProbesUnderLoss(t *testing.T) {
 			for range 200 {
 				got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
 				require.NoError(t, err)
-				require.NotContains(t, []Passage{got.Unicast, got.Broadcast}, PassageDropped, "with a loss of %v", loss)
+				require.NotContains(t, []FilterResult{got.Unicast, got.Broadcast}, FilterDropped, "with a loss of %v", loss)
 			}
 		})
 	}
@@ -115,10 +115,10 @@ func TestTryProbesSparesTheBudget(t *testing.T) {
 		s.sock.drop(func(sentFrame) bool { return true })
 		got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
 		require.NoError(t, err)
-		require.Equal(t, Passages{PassageDropped, PassageDropped}, got)
+		require.Equal(t, FilterResults{FilterDropped, FilterDropped}, got)
 		frames := s.sock.frames()
 		for i := 1; i < len(frames); i++ {
-			require.GreaterOrEqual(t, frames[i].at.Sub(frames[i-1].at), cappedTrialPause)
+			require.GreaterOrEqual(t, frames[i].at.Sub(frames[i-1].at), cappedFilterPause)
 		}
 	})
 }
@@ -128,19 +128,19 @@ func TestTryAddress(t *testing.T) {
 		answers, dead, claimed bool
 		pings                  pingRule
 		delay                  time.Duration
-		want                   Passage
+		want                   FilterResult
 		frames                 int
 	}{
-		"healthy":               {answers: true, want: PassageOpen, frames: 1},
-		"no pings":              {answers: true, pings: dropAll, want: PassageOpen, frames: 1},
-		"no pings, slow":        {answers: true, pings: dropAll, delay: 400 * time.Millisecond, want: PassageOpen, frames: 2},
-		"no pings, too slow":    {answers: true, pings: dropAll, delay: 700 * time.Millisecond, want: PassageUnknown, frames: 2},
-		"only pings":            {pings: answerAll, want: PassageOpen, frames: 2},
-		"filtered":              {want: PassageDropped, frames: 2},
-		"filtered, slow":        {delay: 400 * time.Millisecond, want: PassageDropped, frames: 2},
-		"filtered, no pings":    {pings: dropAll, want: PassageDropped, frames: 2},
-		"dead":                  {dead: true, want: PassageUnknown, frames: 2},
-		"waiting for a station": {claimed: true, want: PassageUnknown, frames: 2},
+		"healthy":               {answers: true, want: FilterOpen, frames: 1},
+		"no pings":              {answers: true, pings: dropAll, want: FilterOpen, frames: 1},
+		"no pings, slow":        {answers: true, pings: dropAll, delay: 400 * time.Millisecond, want: FilterOpen, frames: 2},
+		"no pings, too slow":    {answers: true, pings: dropAll, delay: 700 * time.Millisecond, want: FilterUnknown, frames: 2},
+		"only pings":            {pings: answerAll, want: FilterOpen, frames: 2},
+		"filtered":              {want: FilterDropped, frames: 2},
+		"filtered, slow":        {delay: 400 * time.Millisecond, want: FilterDropped, frames: 2},
+		"filtered, no pings":    {pings: dropAll, want: FilterDropped, frames: 2},
+		"dead":                  {dead: true, want: FilterUnknown, frames: 2},
+		"waiting for a station": {claimed: true, want: FilterUnknown, frames: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inPingScene(t, func(t *testing.T, s pingScene) {

@@ -30,8 +30,8 @@ func (f Family) String() string {
 	return fmt.Sprintf("family %d", int(f))
 }
 
-// Of returns the family of an address. An IPv4 address may be in IPv6 notation.
-func Of(addr netip.Addr) Family {
+// FamilyOf returns the family of an address. An IPv4 address may be in IPv6 notation.
+func FamilyOf(addr netip.Addr) Family {
 	if addr.Unmap().Is4() {
 		return IPv4
 	}
@@ -39,7 +39,7 @@ func Of(addr netip.Addr) Family {
 }
 
 // has reports whether addr is an address of the family.
-func (f Family) has(addr netip.Addr) bool { return addr.IsValid() && Of(addr) == f }
+func (f Family) has(addr netip.Addr) bool { return addr.IsValid() && FamilyOf(addr) == f }
 
 // unmap returns addr without an IPv4-in-IPv6 mapping, or ErrUnsupportedFamily.
 func (f Family) unmap(addr netip.Addr) (netip.Addr, error) {

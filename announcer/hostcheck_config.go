@@ -22,10 +22,10 @@ type HostCheckConfig struct {
 	// never.
 	Relaxed func() bool
 
-	// Canary returns one of the floating addresses of the host, or the zero Canary. From
+	// Fallback returns one of the floating addresses of the host, or the zero Fallback. From
 	// the first miss on the host is also probed for it: a host that no longer has its
 	// own address may still serve. It must not block. Nil: there is none.
-	Canary func() Canary
+	Fallback func() Fallback
 
 	// Others returns the Wires of other families on the segment. A frame of the host on one
 	// of them shows as well that it lives. It must not block. Nil: there are none.
@@ -52,8 +52,8 @@ type HostCheckConfig struct {
 	Needed func(deadFor time.Duration) bool
 }
 
-// A Canary is a floating address of a host that is checked.
-type Canary struct {
+// A Fallback is a floating address of a checked host, for which the check asks when the host's own address is silent.
+type Fallback struct {
 	Addr   netip.Addr // the zero Addr: there is none
 	Source netip.Addr // an address of this host from which to ask for it; may be the zero Addr
 	Wire   *Wire      // of its family, on the same interface; nil: the one that checks

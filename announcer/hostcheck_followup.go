@@ -96,7 +96,7 @@ func (h *hostCheck) refreshWitnesses(ctx context.Context, iv *interval) error {
 	return err
 }
 
-// askAround asks for the canary from the first miss on. It also asks other members, to rule out a partition.
+// askAround asks for the fallback from the first miss on. It also asks other members, to rule out a partition.
 func (h *hostCheck) askAround(ctx context.Context, iv *interval) error {
 	s := h.judge.State()
 	if s.Missed == 0 {
@@ -111,34 +111,34 @@ func (h *hostCheck) askAround(ctx context.Context, iv *interval) error {
 		}
 		iv.usedARP = iv.usedARP || byARP
 	}
-	if h.config.Canary == nil {
+	if h.config.Fallback == nil {
 		return nil
 	}
-	return h.askCanary(ctx, iv)
+	return h.askFallback(ctx, iv)
 }
 
-// askCanary asks the host for one of its floating addresses.
-func (h *hostCheck) askCanary(ctx context.Context, iv *interval) error {
-	canary, to := h.config.Canary(), h.config.Host.MACs[0]
-	canary.Addr = canary.Addr.Unmap()
-	if canary.Wire == nil {
-		canary.Wire = h.wire
+// askFallback asks the host for one of its floating addresses.
+func (h *hostCheck) askFallback(ctx context.Context, iv *interval) error {
+	fallback, to := h.config.Fallback(), h.config.Host.MACs[0]
+	fallback.Addr = fallback.Addr.Unmap()
+	if fallback.Wire == nil {
+		fallback.Wire = h.wire
 	}
-	h.listenTo(canary)
-	w := canary.Wire
+	h.listenTo(fallback)
+	w := fallback.Wire
 	if h.listener == nil {
 		return nil
 	}
-	h.judge.AskedCanary(time.Now())
-	if w.sender.canPing() && w.family.has(canary.Source) {
-		w.sender.ping(to, canary.Source, canary.Addr) // hear notices the answer, as it does any frame of the host
+	h.judge.AskedFallback(time.Now())
+	if w.sender.canPing() && w.family.has(fallback.Source) {
+		w.sender.ping(to, fallback.Source, fallback.Addr) // hear notices the answer, as it does any frame of the host
 		if iv.followUp != byARP {
 			return nil
 		}
 	}
 	iv.usedARP = true
 	encode := func(own net.HardwareAddr) frame.Frame {
-		return w.sender.probeOrCopy(to, own, canary.Source, canary.Addr, netip.Addr{})
+		return w.sender.probeOrCopy(to, own, fallback.Source, fallback.Addr, netip.Addr{})
 	}
 	if w.sender.budget != h.wire.sender.budget { // each family has its own
 		return iv.noteUnsent(w.sender.sendOne(ctx, pace.CheckClass, encode))

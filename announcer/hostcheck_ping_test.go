@@ -136,11 +136,11 @@ func TestPingsPauseAndResume(t *testing.T) {
 }
 
 // The peer's ARP is dropped and its own address is gone, but the floating address answers pings.
-func TestAPingedCanaryShowsLife(t *testing.T) {
+func TestAPingedFallbackShowsLife(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
 		s.peer.set(vip, true)
 		told, stop := s.watch(t, func(c *HostCheckConfig) {
-			c.Misses, c.Canary = decidingMisses, func() Canary { return Canary{Addr: vip, Source: source} }
+			c.Misses, c.Fallback = decidingMisses, func() Fallback { return Fallback{Addr: vip, Source: source} }
 		})
 		defer stop()
 		s.peer.loseARP(1)

@@ -11,7 +11,7 @@ import (
 // hear checks whether the host has sent a frame since the last call. Any frame shows that it lives: it may have no address
 // of its own at the moment, or not answer for it.
 func (h *hostCheck) hear(iv *interval) {
-	wires := append(make([]*Wire, 0, 4), h.wire, h.canary.Wire) // with room for both families, it stays on the stack
+	wires := append(make([]*Wire, 0, 4), h.wire, h.fallback.Wire) // with room for both families, it stays on the stack
 	if h.config.Others != nil {
 		wires = append(wires, h.config.Others()...)
 	}
@@ -60,7 +60,7 @@ func (h *hostCheck) reportWitnesses(ctx context.Context, iv *interval) {
 
 // backlogged reports whether an answer of the host may wait unread.
 func (h *hostCheck) backlogged() bool {
-	return !h.wire.receiver.idle() || !h.canary.Wire.receiver.idle()
+	return !h.wire.receiver.idle() || !h.fallback.Wire.receiver.idle()
 }
 
 // members returns what is known of the other members. Under a budget, those that drop pings are not asked regularly.

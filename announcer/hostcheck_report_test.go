@@ -60,9 +60,9 @@ func TestAFrameJustBeforeTheVerdictCounts(t *testing.T) {
 		s, c := arrange(t, w, sock), checkConfig()
 		c.Missed = new(atomic.Int64)
 		var lastInterval atomic.Bool
-		c.Canary = func() Canary { // the check calls it at the start of an interval
+		c.Fallback = func() Fallback { // the check calls it at the start of an interval
 			lastInterval.Store(c.Missed.Load() == checkMisses-1)
-			return Canary{}
+			return Fallback{}
 		}
 		s.survives(t, c, func() {
 			s.peer.die(true)
@@ -94,13 +94,13 @@ func TestAFloodOfMACsHidesNoAnswer(t *testing.T) {
 	})
 }
 
-func TestABacklogOnTheCanarysWireWithholdsTheVerdict(t *testing.T) {
+func TestABacklogOnTheFallbacksWireWithholdsTheVerdict(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s, c, behind := arrange(t, w, sock), checkConfig(), newFakeSocket()
 		behind.setBacklogged(true)
 		other, ended := New(behind, ourMAC, IPv4, Options{}), make(chan error, 1)
 		go func() { ended <- other.Run(t.Context()) }()
-		c.Canary = func() Canary { return Canary{Wire: other, Addr: vip, Source: source} }
+		c.Fallback = func() Fallback { return Fallback{Wire: other, Addr: vip, Source: source} }
 		s.survives(t, c, func() {
 			s.peer.die(true)
 			intervals(3 * checkMisses)
@@ -120,16 +120,16 @@ func TestASlowHostGetsItsRoundTrip(t *testing.T) {
 	})
 }
 
-// The host has lost its own address, and the caller learns of a canary only just before the last miss.
-func TestALateCanaryGetsARoundTripToo(t *testing.T) {
+// The host has lost its own address, and the caller learns of a fallback only just before the last miss.
+func TestALateFallbackGetsARoundTripToo(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s, c := arrange(t, w, sock), checkConfig()
 		c.Missed = new(atomic.Int64)
-		c.Canary = func() Canary {
+		c.Fallback = func() Fallback {
 			if c.Missed.Load() < checkMisses-1 {
-				return Canary{}
+				return Fallback{}
 			}
-			return Canary{Addr: vip, Source: source}
+			return Fallback{Addr: vip, Source: source}
 		}
 		s.survives(t, c, func() {
 			s.peer.set(vip, true)

@@ -27,7 +27,7 @@ const (
 func checkConfig() HostCheckConfig {
 	return HostCheckConfig{
 		Host: peerHost, Source: source, Interval: checkInterval, Misses: checkMisses,
-		Canary:    func() Canary { return Canary{Addr: vip, Source: source} },
+		Fallback:  func() Fallback { return Fallback{Addr: vip, Source: source} },
 		Witnesses: func() Witnesses { return Witnesses{Gateway: gatewayHost} },
 	}
 }
@@ -99,16 +99,16 @@ func TestCheckHost(t *testing.T) {
 		after  func(s *scene) // 10 intervals
 		dead   bool           // within 20 more
 	}{
-		"answers":            {checkConfig(), func(*scene) {}, false},
-		"dies":               {checkConfig(), func(s *scene) { s.peer.die(true) }, true},
-		"answers for canary": {checkConfig(), func(s *scene) { s.peer.set(peerAddr, false); s.peer.set(vip, true) }, false},
-		"other has canary": {checkConfig(), func(s *scene) {
+		"answers":              {checkConfig(), func(*scene) {}, false},
+		"dies":                 {checkConfig(), func(s *scene) { s.peer.die(true) }, true},
+		"answers for fallback": {checkConfig(), func(s *scene) { s.peer.set(peerAddr, false); s.peer.set(vip, true) }, false},
+		"other has fallback": {checkConfig(), func(s *scene) {
 			s.peer.die(true)
 			s.third.set(vip, true)
 			time.AfterFunc(10*checkInterval, func() { s.sock.announce(vip, thirdMAC) })
 		}, true},
-		"no canary": {with(func(c *HostCheckConfig) { c.Canary = nil }), func(s *scene) { s.peer.die(true) }, true},
-		"no canary now": {with(func(c *HostCheckConfig) { c.Canary = func() Canary { return Canary{} } }),
+		"no fallback": {with(func(c *HostCheckConfig) { c.Fallback = nil }), func(s *scene) { s.peer.die(true) }, true},
+		"no fallback now": {with(func(c *HostCheckConfig) { c.Fallback = func() Fallback { return Fallback{} } }),
 			func(s *scene) { s.peer.die(true) }, true},
 		"the witness too": {checkConfig(), func(s *scene) { s.peer.die(true); s.gateway.die(true) }, false},
 		"no witness": {with(func(c *HostCheckConfig) { c.Witnesses = func() Witnesses { return Witnesses{} } }),
@@ -125,7 +125,7 @@ func TestCheckHost(t *testing.T) {
 			s.peer.die(true)
 			time.AfterFunc(checkInterval*13/2, func() { s.peer.die(false) })
 		}, false},
-		"claims the canary unasked": {checkConfig(), func(s *scene) {
+		"claims the fallback unasked": {checkConfig(), func(s *scene) {
 			s.peer.die(true)
 			for i := range 20 {
 				time.AfterFunc(time.Duration(i)*4*checkInterval, func() { s.sock.announce(vip, peerMAC) })

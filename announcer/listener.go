@@ -91,8 +91,8 @@ func (ls *probeListeners) unsubscribe(addr netip.Addr, l probeListener) {
 
 // deliver passes a message to the listeners of its address.
 func (ls *probeListeners) deliver(m message) {
-	switch m.verdict {
-	case VerdictProbe:
+	switch m.kind {
+	case FrameProbe:
 		all := ls.byAddr.of(m.Target)
 		if len(all) == 0 || m.Nonce != (Nonce{}) && ls.own.mayBeOwn(m.MAC) {
 			return // a switch may reflect our own ready, which would pass for released: they have the same nonce
@@ -100,7 +100,7 @@ func (ls *probeListeners) deliver(m message) {
 		for _, l := range all {
 			l.recordProbe(m)
 		}
-	case VerdictClaim, VerdictOtherAddress:
+	case FrameClaim, FrameOtherAddress:
 		for _, l := range ls.byAddr.of(m.Sender) {
 			l.recordClaim(m.MAC)
 		}

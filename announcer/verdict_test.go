@@ -55,43 +55,43 @@ func classifyPayload(payload []byte, received time.Time) (message, []*Listener) 
 func TestClassify(t *testing.T) {
 	for name, tc := range map[string]struct {
 		frame string
-		want  Verdict
+		want  FrameKind
 	}{
-		"request claims":          {peerRequest, VerdictClaim},
-		"reply claims":            {peerReply, VerdictClaim},
-		"gratuitous reply claims": {"0001 0800 0604 0002 020000000099 0a4d0064 020000000099 0a4d0064", VerdictClaim},
-		"request for another":     {"0001 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0007", VerdictClaim},
-		"padded to 60 bytes":      {peerRequest + "000000000000000000000000000000000000", VerdictClaim},
-		"trailing bytes":          {peerRequest + "deadbeef", VerdictClaim},
+		"request claims":          {peerRequest, FrameClaim},
+		"reply claims":            {peerReply, FrameClaim},
+		"gratuitous reply claims": {"0001 0800 0604 0002 020000000099 0a4d0064 020000000099 0a4d0064", FrameClaim},
+		"request for another":     {"0001 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0007", FrameClaim},
+		"padded to 60 bytes":      {peerRequest + "000000000000000000000000000000000000", FrameClaim},
+		"trailing bytes":          {peerRequest + "deadbeef", FrameClaim},
 
-		"probe":                    {"0001 0800 0604 0001 020000000099 00000000 000000000000 0a4d0064", VerdictProbe},
-		"reply from no address":    {"0001 0800 0604 0002 020000000099 00000000 020000000001 0a4d0064", VerdictProbe},
-		"own announcement":         {announceRequest, VerdictOwn},
-		"second interface's reply": {"0001 0800 0604 0002 020000000002 0a4d0064 020000000099 0a4d0001", VerdictOwn},
-		"request for the VIP":      {"0001 0800 0604 0001 020000000099 0a4d0007 000000000000 0a4d0064", VerdictOtherAddress},
-		"claim of another address": {"0001 0800 0604 0001 020000000099 0a4d0065 000000000000 0a4d0065", VerdictOtherAddress},
+		"probe":                    {"0001 0800 0604 0001 020000000099 00000000 000000000000 0a4d0064", FrameProbe},
+		"reply from no address":    {"0001 0800 0604 0002 020000000099 00000000 020000000001 0a4d0064", FrameProbe},
+		"own announcement":         {announceRequest, FrameOwn},
+		"second interface's reply": {"0001 0800 0604 0002 020000000002 0a4d0064 020000000099 0a4d0001", FrameOwn},
+		"request for the VIP":      {"0001 0800 0604 0001 020000000099 0a4d0007 000000000000 0a4d0064", FrameOtherAddress},
+		"claim of another address": {"0001 0800 0604 0001 020000000099 0a4d0065 000000000000 0a4d0065", FrameOtherAddress},
 
-		"zero MAC":               {"0001 0800 0604 0001 000000000000 0a4d0064 000000000000 0a4d0064", VerdictBadMAC},
-		"broadcast MAC":          {"0001 0800 0604 0002 ffffffffffff 0a4d0064 000000000000 0a4d0064", VerdictBadMAC},
-		"multicast MAC":          {"0001 0800 0604 0002 01005e000001 0a4d0064 000000000000 0a4d0064", VerdictBadMAC},
-		"bad MAC, other address": {"0001 0800 0604 0002 ffffffffffff 0a4d0065 000000000000 0a4d0065", VerdictOtherAddress},
+		"zero MAC":               {"0001 0800 0604 0001 000000000000 0a4d0064 000000000000 0a4d0064", FrameBadMAC},
+		"broadcast MAC":          {"0001 0800 0604 0002 ffffffffffff 0a4d0064 000000000000 0a4d0064", FrameBadMAC},
+		"multicast MAC":          {"0001 0800 0604 0002 01005e000001 0a4d0064 000000000000 0a4d0064", FrameBadMAC},
+		"bad MAC, other address": {"0001 0800 0604 0002 ffffffffffff 0a4d0065 000000000000 0a4d0065", FrameOtherAddress},
 
-		"IEEE 802 hardware":   {"0006 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", VerdictForeign},
-		"not IPv4":            {"0001 86dd 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", VerdictForeign},
-		"operation 0":         {"0001 0800 0604 0000 020000000099 0a4d0064 000000000000 0a4d0064", VerdictForeign},
-		"inverse ARP":         {"0001 0800 0604 0008 020000000099 0a4d0064 000000000000 0a4d0064", VerdictForeign},
-		"IPv6 lengths":        {"0001 86dd 0610 0001 020000000099 fd000000000000000000000000000064 000000000000 fd000000000000000000000000000064", VerdictForeign},
-		"IPv4 16 bytes long":  {"0001 0800 0610 0001 020000000099 00000000000000000000ffff0a4d0064 000000000000 00000000000000000000ffff0a4d0064", VerdictMalformed},
-		"8-byte MACs":         {"0001 0800 0804 0001 0200000000000099 0a4d0064 0000000000000000 0a4d0064", VerdictMalformed},
-		"no MACs at all":      {"0001 0800 0004 0001 0a4d0064 0a4d0064", VerdictMalformed},
-		"no addresses at all": {"0001 0800 0600 0001 020000000099 000000000000", VerdictMalformed},
-		"wrong lengths":       {"0001 0800 ffff 0001 020000000099 0a4d0064 000000000000 0a4d0064", VerdictMalformed},
-		"empty":               {"", VerdictMalformed},
+		"IEEE 802 hardware":   {"0006 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
+		"not IPv4":            {"0001 86dd 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
+		"operation 0":         {"0001 0800 0604 0000 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
+		"inverse ARP":         {"0001 0800 0604 0008 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
+		"IPv6 lengths":        {"0001 86dd 0610 0001 020000000099 fd000000000000000000000000000064 000000000000 fd000000000000000000000000000064", FrameForeign},
+		"IPv4 16 bytes long":  {"0001 0800 0610 0001 020000000099 00000000000000000000ffff0a4d0064 000000000000 00000000000000000000ffff0a4d0064", FrameMalformed},
+		"8-byte MACs":         {"0001 0800 0804 0001 0200000000000099 0a4d0064 0000000000000000 0a4d0064", FrameMalformed},
+		"no MACs at all":      {"0001 0800 0004 0001 0a4d0064 0a4d0064", FrameMalformed},
+		"no addresses at all": {"0001 0800 0600 0001 020000000099 000000000000", FrameMalformed},
+		"wrong lengths":       {"0001 0800 ffff 0001 020000000099 0a4d0064 000000000000 0a4d0064", FrameMalformed},
+		"empty":               {"", FrameMalformed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, listeners := classifyPayload(unhex(t, tc.frame), since)
-			require.Equal(t, tc.want.String(), m.verdict.String())
-			if tc.want != VerdictClaim {
+			require.Equal(t, tc.want.String(), m.kind.String())
+			if tc.want != FrameClaim {
 				require.Empty(t, listeners)
 				return
 			}
@@ -107,13 +107,13 @@ func TestClassifyTruncated(t *testing.T) {
 	frame := unhex(t, peerRequest)
 	for n := range len(frame) {
 		m, _ := classifyPayload(frame[:n], since)
-		require.Equal(t, VerdictMalformed, m.verdict, "%d bytes", n)
+		require.Equal(t, FrameMalformed, m.kind, "%d bytes", n)
 	}
 }
 
 func TestClassifyElsewhere(t *testing.T) {
 	m, listeners := classify(Inbound{Payload: unhex(t, peerRequest), Elsewhere: true}, nil, nil, nil)
-	require.Equal(t, VerdictElsewhere, m.verdict)
+	require.Equal(t, FrameElsewhere, m.kind)
 	require.Empty(t, listeners)
 }
 
@@ -128,40 +128,40 @@ func TestClassifyStale(t *testing.T) {
 	}
 
 	m, listeners := classify(at(-1), &frame.ARP, of, own)
-	require.Equal(t, VerdictStale, m.verdict)
+	require.Equal(t, FrameStale, m.kind)
 	require.Empty(t, listeners)
 	require.Zero(t, lookups, "isOwn is called only for a frame that would be a claim")
 
 	m, listeners = classify(at(0), &frame.ARP, of, own)
-	require.Equal(t, VerdictClaim, m.verdict)
+	require.Equal(t, FrameClaim, m.kind)
 	require.Equal(t, []*Listener{early}, listeners)
 
 	m, listeners = classify(at(time.Second), &frame.ARP, of, own)
-	require.Equal(t, VerdictClaim, m.verdict)
+	require.Equal(t, FrameClaim, m.kind)
 	require.Equal(t, []*Listener{early, late}, listeners)
 }
 
 func TestVerdictNames(t *testing.T) {
 	seen := map[string]bool{}
-	for v := range verdicts {
+	for v := range frameKinds {
 		require.NotEmpty(t, v.String())
-		require.False(t, seen[v.String()], "two verdicts have the name %q", v)
+		require.False(t, seen[v.String()], "two frameKinds have the name %q", v)
 		seen[v.String()] = true
 	}
-	require.Equal(t, "verdict -1", Verdict(-1).String())
-	require.Equal(t, "verdict 9", verdicts.String())
+	require.Equal(t, "kind -1", FrameKind(-1).String())
+	require.Equal(t, "kind 9", frameKinds.String())
 }
 
 func TestCounts(t *testing.T) {
 	var c Tally
-	c.add(VerdictClaim)
-	c.add(VerdictClaim)
-	c.add(VerdictElsewhere)
+	c.add(FrameClaim)
+	c.add(FrameClaim)
+	c.add(FrameElsewhere)
 	counts := c.Counts()
-	require.Len(t, counts, int(verdicts))
-	require.EqualValues(t, 2, counts[VerdictClaim])
-	require.EqualValues(t, 1, counts[VerdictElsewhere])
-	require.Zero(t, counts[VerdictOwn])
+	require.Len(t, counts, int(frameKinds))
+	require.EqualValues(t, 2, counts[FrameClaim])
+	require.EqualValues(t, 1, counts[FrameElsewhere])
+	require.Zero(t, counts[FrameOwn])
 }
 
 // The bytes alone decide what is a claim. The test reads them without the ARP codec.
@@ -178,12 +178,12 @@ func FuzzClassify(f *testing.F) {
 		before := bytes.Clone(b)
 		m, listeners := classifyPayload(b, since)
 		require.Equal(t, before, b)
-		require.True(t, m.verdict >= 0 && m.verdict < verdicts)
+		require.True(t, m.kind >= 0 && m.kind < frameKinds)
 		want := len(b) >= 28 && bytes.Equal(b[:6], header) && b[6] == 0 && (b[7] == 1 || b[7] == 2) &&
 			b[8]&1 == 0 && !bytes.Equal(b[8:14], unknownMAC) &&
 			!bytes.Equal(b[8:14], ourMAC) && !bytes.Equal(b[8:14], secondMAC) &&
 			bytes.Equal(b[14:18], vip.AsSlice())
-		require.Equal(t, want, m.verdict == VerdictClaim, "%s: % x", m.verdict, b)
+		require.Equal(t, want, m.kind == FrameClaim, "%s: % x", m.kind, b)
 		require.Equal(t, want, len(listeners) == 1)
 		if want {
 			require.Equal(t, b[8:14], []byte(m.MAC))

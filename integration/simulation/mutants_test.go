@@ -85,7 +85,7 @@ var takeoverMutations = []mutation{
 	{
 		"a missing ping is a miss that decides",
 		"announcer/hostcheck_followup.go",
-		"	if iv.usedARP || !pinged {", "	h.config.Canary = nil\nif false {",
+		"	if iv.usedARP || !pinged {", "	h.config.Fallback = nil\nif false {",
 		"which it could hear|moved because of a short fault", "^(pings filtered|move|pause)$",
 	},
 	{

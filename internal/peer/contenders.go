@@ -31,7 +31,7 @@ func (l Local) Contenders(s *kv.State, addr netip.Addr) (macs []net.HardwareAddr
 	}
 	name := addr.String()
 	add := func(m kv.Member, d kv.Description) {
-		switch h := hostOn(d, l.Identity, announcer.Of(addr)); {
+		switch h := hostOn(d, l.Identity, announcer.FamilyOf(addr)); {
 		case d.Has(l.MAC.String()):
 		case len(h.MACs) > 0:
 			macs = append(macs, h.MACs[0])

@@ -49,7 +49,7 @@ func sharing(d kv.Description, here netif.Identity, f announcer.Family, mutual b
 			if f == announcer.IPv6 {
 				addr = l.LinkLocal
 			}
-			if addr.IsValid() && announcer.Of(addr) == f {
+			if addr.IsValid() && announcer.FamilyOf(addr) == f {
 				return announcer.Host{Addr: addr, MACs: ParseMACs(l.MACs)}
 			}
 		}
@@ -118,7 +118,7 @@ func (l Local) Witnesses(s *kv.State, f announcer.Family, without string) announ
 	w := announcer.Witnesses{Others: l.Members(s, f, without)}
 	for _, addr := range l.Gateways() {
 		switch {
-		case announcer.Of(addr) != f, s != nil && s.Locks[addr.String()].Session != "":
+		case announcer.FamilyOf(addr) != f, s != nil && s.Locks[addr.String()].Session != "":
 		case addr == l.Identity.Gateway, addr == l.Identity.Gateway6:
 			w.Gateway.Addr = addr
 		default:
@@ -130,22 +130,22 @@ func (l Local) Witnesses(s *kv.State, f announcer.Family, without string) announ
 
 // FilterCheck returns the filter check of the probes to the owner of an address. There is none unless another host has bound the
 // address, and this one has an address to ping it from.
-func (l Local) FilterCheck(s *kv.State, addr netip.Addr) (t announcer.Trial, possible bool) {
+func (l Local) FilterCheck(s *kv.State, addr netip.Addr) (t announcer.FilterCheck, possible bool) {
 	lock := s.Locks[addr.String()]
 	if lock.Session == "" || lock.Record.State != kv.RecordHeld {
 		return t, false
 	}
-	t = announcer.Trial{Addr: addr, Owner: Station(lock.Record.Owner), Source: l.Identity.Source(addr)}
+	t = announcer.FilterCheck{Addr: addr, Owner: Station(lock.Record.Owner), Source: l.Identity.Source(addr)}
 	return t, t.Source.IsValid() && len(t.Owner.MACs) > 0 && !t.Owner.Has(l.MAC)
 }
 
 // WithResult returns p with the result of a filter check.
-func WithResult(p kv.Probes, found announcer.Passages) kv.Probes {
+func WithResult(p kv.Probes, found announcer.FilterResults) kv.Probes {
 	p.Dropped = []string{}
-	if found.Unicast == announcer.PassageDropped {
+	if found.Unicast == announcer.FilterDropped {
 		p.Dropped = append(p.Dropped, kv.Unicast)
 	}
-	if found.Broadcast == announcer.PassageDropped {
+	if found.Broadcast == announcer.FilterDropped {
 		p.Dropped = append(p.Dropped, kv.Broadcast)
 	}
 	return p

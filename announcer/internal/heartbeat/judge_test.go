@@ -54,9 +54,9 @@ func TestALivingHostIsNeverDead(t *testing.T) {
 		"slow host": func(d draw, w *world) {
 			w.roundTrip, w.blackout, w.busy = d.upTo(maxAnswer), d.span(maxAnswer+d.upTo(time.Second)), false
 		},
-		"only the canary": func(d draw, w *world) { w.canary, w.mute, w.roundTrip = true, since(onset), d.upTo(maxAnswer) },
+		"only the fallback": func(d draw, w *world) { w.fallback, w.mute, w.roundTrip = true, since(onset), d.upTo(maxAnswer) },
 		"unmeasured": func(d draw, w *world) {
-			w.canary, w.mute, w.unmeasured, w.roundTrip = true, since(0), true, d.upTo(unmeasuredRoundTrip)
+			w.fallback, w.mute, w.unmeasured, w.roundTrip = true, since(0), true, d.upTo(unmeasuredRoundTrip)
 		},
 		"hardly heard": func(_ draw, w *world) { w.stalls = []span{since(time.Duration(w.misses-1) * interval)} },
 	}.inSeededWorlds(t, neverDead)

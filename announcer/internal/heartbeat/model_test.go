@@ -52,8 +52,8 @@ type world struct {
 	roundTrip  time.Duration
 	unmeasured bool
 	stalls     []span
-	canary     bool // it is also asked for one
-	mute       span // it answers only for the canary
+	fallback   bool // it is also asked for one
+	mute       span // it answers only for the fallback
 	firewall   span // it drops pings
 	lostRounds int  // so many rounds after the onset do not reach it
 
@@ -148,7 +148,7 @@ func (r *run) once(send sender) {
 func (r *run) ask(s State, byARP bool) {
 	sent := !r.refused.has(r.now)
 	if sent {
-		r.askHost(byARP, r.canary && s.Missed > 0)
+		r.askHost(byARP, r.fallback && s.Missed > 0)
 	}
 	refresh := r.now%RefreshPause < interval
 	if s.Intervals > 0 || refresh {
@@ -160,9 +160,9 @@ func (r *run) ask(s State, byARP bool) {
 	r.judge.Asked(Round{Began: date(r.now), Sent: sent, ByARP: sent && byARP})
 }
 
-func (r *run) askHost(byARP, forCanary bool) {
-	if forCanary {
-		r.judge.AskedCanary(date(r.now))
+func (r *run) askHost(byARP, forFallback bool) {
+	if forFallback {
+		r.judge.AskedFallback(date(r.now))
 	}
 	switch back := r.trip(byARP, r.roundTrip, r.stalls...); {
 	case !byARP && r.firewall.has(r.now):
@@ -171,7 +171,7 @@ func (r *run) askHost(byARP, forCanary bool) {
 	case !r.mute.has(r.now):
 		r.ownAddress.add(back)
 		r.host.add(back)
-	case forCanary:
+	case forFallback:
 		r.host.add(back)
 	}
 }
@@ -245,7 +245,7 @@ func (d draw) span(length time.Duration) span {
 func (d draw) world() *world {
 	return &world{
 		misses: 3 + d.IntN(6), roundTrip: d.upTo(interval / 2), witnessTrip: d.upTo(d.upTo(maxAnswer - instant)),
-		canary: d.coin(), busy: d.coin(), capped: d.coin(),
+		fallback: d.coin(), busy: d.coin(), capped: d.coin(),
 	}
 }
 

@@ -57,7 +57,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		defer locked.Close()
 	}
-	wire, err := announcer.Open(ifi, announcer.Of(addr), announcer.Options{
+	wire, err := announcer.Open(ifi, announcer.FamilyOf(addr), announcer.Options{
 		Own: func(mac net.HardwareAddr) (bool, error) {
 			if bytes.Equal(mac, o.MAC) { // the machine that the address is announced for
 				return true, nil

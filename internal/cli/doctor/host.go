@@ -181,7 +181,7 @@ func witness(f *Facts) (findings []Finding) {
 	for _, l := range f.Links {
 		var needed []announcer.Family
 		for _, family := range []announcer.Family{announcer.IPv4, announcer.IPv6} {
-			if slices.ContainsFunc(l.VIPs, func(v config.VIP) bool { return v.HostCheck.Misses > 0 && announcer.Of(v.Addr()) == family }) {
+			if slices.ContainsFunc(l.VIPs, func(v config.VIP) bool { return v.HostCheck.Misses > 0 && announcer.FamilyOf(v.Addr()) == family }) {
 				needed = append(needed, f.checkedBy(l, family))
 			}
 		}

@@ -89,7 +89,7 @@ func (a *Asker) wire(ctx context.Context, t Target) (*net.Interface, *announcer.
 	if err != nil {
 		return nil, nil, err
 	}
-	key := wireKey{ifi.Index, announcer.Of(t.Addr)}
+	key := wireKey{ifi.Index, announcer.FamilyOf(t.Addr)}
 	if w := a.wires[key]; w != nil {
 		return ifi, w, nil
 	}
