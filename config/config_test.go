@@ -40,6 +40,7 @@ func vip(addr string) config.VIP {
 		Priority:   100,
 		OnConflict: config.ConflictExit,
 		OnLoss:     config.LossExit,
+		OnOutage:   config.OutageRelease,
 		Takeover:   config.TakeoverProbe,
 		DeadMan:    7 * time.Second,
 		Announce:   config.Announce{Interval: 10 * time.Second, Jitter: time.Second},
@@ -124,6 +125,7 @@ var goodSources = []struct {
 			Interface:  "bond0.100",
 			OnConflict: config.ConflictDefend,
 			OnLoss:     config.LossContend,
+			OnOutage:   config.OutageRelease,
 			Takeover:   config.TakeoverStrict,
 
 			PreemptDelay: config.DefaultPreemptDelay,

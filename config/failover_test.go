@@ -20,7 +20,7 @@ pool "p" { addresses = ["10.77.0.200"] }
 	require.NoError(t, err)
 	var got [][2]bool
 	for _, v := range cfg.Settings() {
-		got = append(got, [2]bool{v.KeepOnOutage, v.FailoverOnOutage})
+		got = append(got, [2]bool{v.OnOutage.Keeps(), v.OnOutage.FailsOver()})
 	}
 	require.Equal(t, [][2]bool{{true, true}, {true, false}, {false, false}, {true, true}, {true, true}}, got)
 

@@ -26,7 +26,7 @@ group "web" {
 	require.NoError(t, err)
 	var got []bool
 	for _, v := range cfg.VIPs {
-		got = append(got, v.KeepOnOutage)
+		got = append(got, v.OnOutage.Keeps())
 	}
 	assert.Equal(t, []bool{false, true, true, false}, got)
 

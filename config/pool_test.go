@@ -38,7 +38,7 @@ pool "public" {
 
 	pool := &cfg.Pools[0]
 	assert.Equal(t, VIP{
-		Priority: 10, OnConflict: ConflictContend, OnLoss: LossContend, WhenNoneFit: NoneFitRelease, Takeover: TakeoverProbe, KeepOnOutage: true,
+		Priority: 10, OnConflict: ConflictContend, OnLoss: LossContend, WhenNoneFit: NoneFitRelease, Takeover: TakeoverProbe, OnOutage: OutageKeep,
 		DeadMan: 5 * time.Second, Require: []string{"uplink"}, Announce: Announce{5 * time.Second, 500 * time.Millisecond}, HostCheck: cfg.HostCheck,
 	}, pool.Template)
 	for addr, want := range map[string]bool{

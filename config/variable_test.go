@@ -61,7 +61,7 @@ func TestVariables(t *testing.T) {
 		}, func(c *config.Config) {
 			v := config.VIP{
 				Prefix: netip.MustParsePrefix("10.77.0.100/32"), Interface: "bond0", Priority: 7,
-				OnConflict: config.ConflictQuit, OnLoss: config.LossContend, Takeover: config.TakeoverStrict, PreemptDelay: time.Minute,
+				OnConflict: config.ConflictQuit, OnLoss: config.LossContend, OnOutage: config.OutageRelease, Takeover: config.TakeoverStrict, PreemptDelay: time.Minute,
 				DeadMan: 8 * time.Second, Announce: config.Announce{Interval: time.Minute}, WhenNoneFit: config.NoneFitKeep,
 				HostCheck: config.HostCheck{Interval: 25 * time.Millisecond},
 			}

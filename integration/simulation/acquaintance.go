@@ -61,7 +61,7 @@ func (c *cluster) excuseUnknownMember(addr netip.Addr, binder, other *host) {
 		return
 	}
 	v, erased := c.vipOf(addr), c.ledger.custodyOf(c.lockOf(addr)).erased
-	unrecorded := v.FailoverOnOutage || v.KeepOnOutage && erased > other.kernel.addresses[addr].added
+	unrecorded := v.OnOutage.FailsOver() || v.OnOutage.Keeps() && erased > other.kernel.addresses[addr].added
 	if p := binder.latest.Load(); unrecorded && p != nil && other != c.gone && p.acquaintances.lack(other) {
 		c.net.grant(unknownMember, grant{host: binder.name, addr: addr})()
 	}

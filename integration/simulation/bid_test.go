@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // TestBidWithLostAnswers loses so many of the witness's answers that the proof of a bid has to pause. The same bid goes on
@@ -19,7 +20,7 @@ func TestBidWithLostAnswers(t *testing.T) {
 	const gatewayOff = 160 * ms
 	synctest.Test(t, func(t *testing.T) {
 		cfg := plainConfig(1)
-		cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage = true, true
+		cfg.VIPs[0].OnOutage = config.OutageFailover
 		cfg.VIPs[0].HostCheck.Misses = 0 // its verdict would replace the proof
 		c, addr := newPlain(cfg, 2).withGateway(), cfg.VIPs[0].Addr()
 		var took time.Duration

@@ -175,7 +175,7 @@ func (s script) loseOwner() *host {
 func (at site) config(onOutage string) config.Config {
 	cfg := shippedConfig()
 	v := cfg.VIPs[0]
-	v.KeepOnOutage, v.FailoverOnOutage = onOutage != "release", onOutage == "failover"
+	v.OnOutage = config.OnOutage(onOutage)
 	v.Group = at.group
 	if at.virtual {
 		v.HostCheck = config.HostCheck{Interval: 50 * ms, Misses: 20}

@@ -145,7 +145,7 @@ func (s situation) followsGroup() bool {
 }
 
 func (s situation) givesWay() bool {
-	waited := s.failsOver(s.addr) || (s.vipOf(s.addr).KeepOnOutage && s.past.Settled(s.now)) // for a keeper, after a severe outage
+	waited := s.failsOver(s.addr) || (s.vipOf(s.addr).OnOutage.Keeps() && s.past.Settled(s.now)) // for a keeper, after a severe outage
 	return waited && s.outages.of(s.from).outage.GivesWay(s.now) && s.anyHost(s.reachesConsul)
 }
 

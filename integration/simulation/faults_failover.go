@@ -41,13 +41,13 @@ func forgedSignals(c *cluster, f fault) func() {
 
 // failsOver reports whether on_outage = "failover" is in effect for an address on all hosts that have it.
 func (c *cluster) failsOver(addr netip.Addr) bool {
-	lacking := c.hostsWhere(func(h *host) bool { v, has := h.vip(addr); return has && !v.FailoverOnOutage })
+	lacking := c.hostsWhere(func(h *host) bool { v, has := h.vip(addr); return has && !v.OnOutage.FailsOver() })
 	return c.base.MaxARPRate == 0 && len(lacking) == 0
 }
 
 // failingOver returns the addresses for which the cluster was drawn with that mode in effect.
 func (c *cluster) failingOver() []netip.Addr {
-	return slices.DeleteFunc(slices.Clone(c.addrs), func(addr netip.Addr) bool { return c.base.MaxARPRate > 0 || !c.vipOf(addr).FailoverOnOutage })
+	return slices.DeleteFunc(slices.Clone(c.addrs), func(addr netip.Addr) bool { return c.base.MaxARPRate > 0 || !c.vipOf(addr).OnOutage.FailsOver() })
 }
 
 // failure is something that happens to an owner.
@@ -159,7 +159,9 @@ func (c *cluster) bindsWithin(limit time.Duration, addr netip.Addr, hosts ...*ho
 func drawFailover(seed uint64, cfg *config.Config) {
 	if rand.New(rand.NewPCG(seed, 41)).IntN(2) == 0 {
 		for i := range cfg.VIPs {
-			cfg.VIPs[i].FailoverOnOutage = cfg.VIPs[i].KeepOnOutage
+			if cfg.VIPs[i].OnOutage.Keeps() {
+				cfg.VIPs[i].OnOutage = config.OutageFailover
+			}
 		}
 	}
 }

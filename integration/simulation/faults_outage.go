@@ -92,7 +92,7 @@ func (c *cluster) ownershipOf(v config.VIP) (t ownership, ok bool) {
 
 // keptOwnership is ownershipOf for the fault's address, or for the first one if that is not kept.
 func (c *cluster) keptOwnership(f fault) (ownership, bool) {
-	if v := c.base.VIPs[f.addr]; v.KeepOnOutage {
+	if v := c.base.VIPs[f.addr]; v.OnOutage.Keeps() {
 		return c.ownershipOf(v)
 	}
 	return c.ownershipOf(c.base.VIPs[0])
@@ -113,7 +113,7 @@ func (t ownership) runs() bool {
 
 // mayMove reports whether the ranking may move an address when Consul is back: by preempt, or to the rest of its group.
 func (c *cluster) mayMove(v config.VIP) bool {
-	return v.PreemptDelay > 0 || slices.ContainsFunc(c.base.VIPs, func(o config.VIP) bool { return v.Group != "" && o.Group == v.Group && !o.KeepOnOutage })
+	return v.PreemptDelay > 0 || slices.ContainsFunc(c.base.VIPs, func(o config.VIP) bool { return v.Group != "" && o.Group == v.Group && !o.OnOutage.Keeps() })
 }
 
 // outageAlone checks that kept addresses stay, with their processes, and that the others go at the deadline.
@@ -128,8 +128,8 @@ func outageAlone(c *cluster, f fault) func() {
 	}
 	time.Sleep(f.lasts - min(f.lasts, sec))
 	for _, t := range ownerships {
-		c.expect(t.lasts() || !t.vip.KeepOnOutage, "%s has left %s in an outage", t.vip.Addr(), t.host.name)
-		c.expect(!t.lasts() || t.vip.KeepOnOutage || f.lasts < keepsAfter, "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
+		c.expect(t.lasts() || !t.vip.OnOutage.Keeps(), "%s has left %s in an outage", t.vip.Addr(), t.host.name)
+		c.expect(!t.lasts() || t.vip.OnOutage.Keeps() || f.lasts < keepsAfter, "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
 	}
 	await()
 	c.judge.add(hit{fault: f.number, cause: availability.NoConsul, ending: true})
@@ -137,7 +137,7 @@ func outageAlone(c *cluster, f fault) func() {
 		time.Sleep(resumesWithin)
 	}
 	for _, t := range ownerships {
-		if t.vip.KeepOnOutage && !c.mayMove(t.vip) {
+		if t.vip.OnOutage.Keeps() && !c.mayMove(t.vip) {
 			c.expect(t.lasts(), "%s has left %s after an outage", t.vip.Addr(), t.host.name)
 			c.expect(t.runs(), "%s has ended because of an outage, although it kept %s", t.host.name, t.vip.Addr())
 		}

@@ -36,7 +36,7 @@ const outlivesRestart = 5 * time.Second
 // keptOwnerships returns the bindings that a new process must keep without Consul.
 func (c *cluster) keptOwnerships() (ownerships []ownership) {
 	for _, v := range c.base.VIPs {
-		if t, ok := c.ownershipOf(v); ok && v.KeepOnOutage && v.DeadMan >= outlivesRestart && t.host.fitFor(v.Addr()) && t.host.hasCurrentFile() {
+		if t, ok := c.ownershipOf(v); ok && v.OnOutage.Keeps() && v.DeadMan >= outlivesRestart && t.host.fitFor(v.Addr()) && t.host.hasCurrentFile() {
 			ownerships = append(ownerships, t)
 		}
 	}

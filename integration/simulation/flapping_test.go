@@ -64,7 +64,7 @@ func TestAddressLeavesADeadServiceWhileAllChecksFlap(t *testing.T) {
 func TestAddressLeavesADeadServiceWhileAllChecksFlapInAnOutage(t *testing.T) {
 	inFlappingVariants(t, func(t *testing.T, s script) {
 		for i := range s.base.VIPs {
-			s.base.VIPs[i].KeepOnOutage, s.base.VIPs[i].FailoverOnOutage = true, true
+			s.base.VIPs[i].OnOutage = config.OutageFailover
 		}
 		s.perform(func() {
 			s.crashLoop(fault{}, loopCrashes, s.hosts...)

@@ -20,7 +20,7 @@ func TestHistoryOfAnOwnerWithoutSuccessor(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 3, func(t *testing.T, seed uint64) {
 				cfg := shippedConfig()
-				cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage, cfg.VIPs[0].OnLoss = seed > 0, seed > 1, config.LossContend
+				cfg.VIPs[0].OnOutage, cfg.VIPs[0].OnLoss = outageModes[min(seed, 2)], config.LossContend
 				s := newScript(t, seed, cfg, 2)
 				s.withChronicle()
 				s.perform(func() {

@@ -77,7 +77,7 @@ func TestHistoryOfARemovedLock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
 				cfg := cheapConfig(1)
-				cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage, cfg.VIPs[0].OnLoss = true, seed == 1, config.LossContend
+				cfg.VIPs[0].OnOutage, cfg.VIPs[0].OnLoss = outageModes[1+seed], config.LossContend
 				s := newScript(t, seed, cfg, 2)
 				s.perform(func() {
 					events := s.watchHistory()
@@ -142,7 +142,7 @@ func TestDownOfACappedHandoverIsUnknown(t *testing.T) {
 func TestHistoryOfALateThaw(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := shippedConfig()
-		cfg.VIPs[0].KeepOnOutage = seed == 1
+		cfg.VIPs[0].OnOutage = outageModes[seed]
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
 			events, owner := s.watchHistory(), s.owner()

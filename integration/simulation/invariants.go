@@ -124,7 +124,7 @@ func (c *cluster) checkLoops() {
 func (c *cluster) checkUnlocked() {
 	for i, addr := range c.addrs {
 		limit := c.base.Consul.SessionTTL + latestRemoval
-		if c.base.VIPs[i].FailoverOnOutage { // the session of the previous owner may linger, and the server needs a new one
+		if c.base.VIPs[i].OnOutage.FailsOver() { // the session of the previous owner may linger, and the server needs a new one
 			limit = 2*c.base.Consul.SessionTTL + 10*sec
 		}
 		owner := ""

@@ -22,9 +22,9 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 		Lossy: c.net.segment.noise > 0, Consul: c.nuisances.consulDelay(), Slow: c.net.slowness(),
 	}
 	s.Pause = time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval
-	s.Proxied = v.FailoverOnOutage && c.net.segment.suppression == answersProbes
+	s.Proxied = v.OnOutage.FailsOver() && c.net.segment.suppression == answersProbes
 	s.Contested = c.contested(addr)
-	s.Failover = v.FailoverOnOutage && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
+	s.Failover = v.OnOutage.FailsOver() && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
 	if len(c.base.Hooks) > 0 {
 		s.Hook = hookTimeout
 	}

@@ -183,7 +183,7 @@ func (r *right) holds(c *cluster, s availability.Settings) bool {
 	case slices.ContainsFunc(c.hosts, c.reachesConsul): // Consul decides again
 		return false
 	}
-	return now-r.reached < s.WithoutConsul() || (r.vip.KeepOnOutage && c.hasWitness(r.host))
+	return now-r.reached < s.WithoutConsul() || (r.vip.OnOutage.Keeps() && c.hasWitness(r.host))
 }
 
 // hasWitness reports whether a gateway or the host of another member answers a host.

@@ -40,7 +40,7 @@ func TestAStandInFollowsItsGroupUntilItNoticesConsul(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)
 		for i := range cfg.VIPs {
-			cfg.VIPs[i].Group, cfg.VIPs[i].KeepOnOutage, cfg.VIPs[i].FailoverOnOutage = "web", true, true
+			cfg.VIPs[i].Group, cfg.VIPs[i].OnOutage = "web", config.OutageFailover
 		}
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {

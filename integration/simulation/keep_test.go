@@ -23,7 +23,7 @@ func TestKeepDelaysNoTakeover(t *testing.T) {
 				cfg.MaxARPRate, cfg.Consul.SessionTTL = rate, 30*sec
 				cfg.VIPs[0].DeadMan, cfg.VIPs[0].HostCheck.Misses = 12*sec, 0
 				released := gapAfterElection(t, cfg, fail)
-				cfg.VIPs[0].KeepOnOutage = true
+				cfg.VIPs[0].OnOutage = config.OutageKeep
 				require.Less(t, gapAfterElection(t, cfg, fail), released+differ)
 			})
 		}
@@ -34,7 +34,7 @@ func TestKeepDelaysNoTakeover(t *testing.T) {
 func TestSlowKeeperGetsItsLockBack(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(1)
-		cfg.VIPs[0].KeepOnOutage = true
+		cfg.VIPs[0].OnOutage = config.OutageKeep
 		if seed == 1 {
 			cfg.MaxARPRate, cfg.VIPs[0].HostCheck.Misses = 20, 0
 		}
@@ -61,7 +61,7 @@ func TestSlowKeeperGetsItsLockBack(t *testing.T) {
 func TestNoWaitForADeadKeeper(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(1)
-		cfg.VIPs[0].KeepOnOutage = true
+		cfg.VIPs[0].OnOutage = config.OutageKeep
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
 			owner := s.owner()

@@ -25,7 +25,7 @@ func drawKeeping(seed uint64, cfg *config.Config) {
 	all := draw.IntN(2) == 0
 	for i := range cfg.VIPs {
 		if v := &cfg.VIPs[i]; all || i == 0 || draw.IntN(2) == 0 {
-			v.KeepOnOutage, v.Takeover = true, config.TakeoverProbe
+			v.OnOutage, v.Takeover = config.OutageKeep, config.TakeoverProbe
 			v.HostCheck = cfg.VIPs[max(0, slices.IndexFunc(cfg.VIPs, func(v config.VIP) bool { return v.HostCheck.Interval > 0 }))].HostCheck
 		}
 	}
@@ -46,13 +46,13 @@ func (h *host) runs() bool {
 // keeps reports whether the host is configured to keep an address. Call it with the mutex held.
 func (h *host) keeps(addr netip.Addr) bool {
 	v, _ := h.vip(addr)
-	return v.KeepOnOutage
+	return v.OnOutage.Keeps()
 }
 
 // checkKeepers checks the rules that replace the hold deadline for addresses with on_outage = "keep". Other addresses
 // are not touched.
 func (c *cluster) checkKeepers() {
-	if !slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }) {
+	if !slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool { return v.OnOutage.Keeps() }) {
 		return
 	}
 	running := c.hostsWhere((*host).runs)
@@ -121,16 +121,27 @@ func (c *cluster) rivalsMeetWithin() time.Duration {
 
 // reconfigureKeeping switches on_outage on one host, in a cluster that uses the mode.
 func reconfigureKeeping(c *cluster, f fault) func() {
-	if !slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }) {
+	if !slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool { return v.OnOutage.Keeps() }) {
 		return nil
 	}
 	return c.reconfigure(c.at(f), func(cfg *config.Config) {
 		for i := range cfg.VIPs {
 			if v := &cfg.VIPs[i]; v.Addr() == c.addrs[f.addr] || f.draw%2 == 0 {
-				v.KeepOnOutage = !v.KeepOnOutage
+				v.OnOutage = switched(v.OnOutage, c.vipOf(v.Addr()).OnOutage)
 			}
 		}
 	})
+}
+
+// switched returns release for a mode that keeps an address. Otherwise it returns the cluster's usual mode, but at least keep.
+func switched(mode, usual config.OnOutage) config.OnOutage {
+	switch {
+	case mode.Keeps():
+		return config.OutageRelease
+	case usual.Keeps():
+		return usual
+	}
+	return config.OutageKeep
 }
 
 // gaps measures for how long addresses have no owner. The network's mutex guards it.

@@ -98,7 +98,7 @@ func TestAddressReturnsFromAnotherSegment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
 				cfg := shippedConfig()
-				cfg.MaxARPRate, cfg.VIPs[0].KeepOnOutage = tt.maxARPRate, seed == 1
+				cfg.MaxARPRate, cfg.VIPs[0].OnOutage = tt.maxARPRate, outageModes[seed]
 				s := newScript(t, seed, cfg, 2)
 				s.behind(tt.suppression).arrange(layout{remote: true}, s.rand)
 				s.perform(func() {

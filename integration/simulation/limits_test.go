@@ -24,7 +24,7 @@ const outlasts = 45 * sec
 func withoutGateway(s script) { s.net.gateway.on, s.net.gateway, s.net.router = false, nil, ownAddrs{} }
 
 func withFailover(s script) {
-	s.base.VIPs[0].KeepOnOutage, s.base.VIPs[0].FailoverOnOutage = true, true
+	s.base.VIPs[0].OnOutage = config.OutageFailover
 }
 
 // showings are limits that random faults seldom or never reach, mostly because those end too soon.

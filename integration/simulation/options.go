@@ -23,7 +23,7 @@ var options = append([]option{
 	{"cap", func(c *cluster) bool { return c.base.MaxARPRate > 0 }},
 	{"hooks", func(c *cluster) bool { return len(c.base.Hooks) > 0 }},
 	{"no check_ttl", func(c *cluster) bool { return c.base.Consul.CheckTTL == 0 }},
-	{"keep", anyVIP(func(v config.VIP) bool { return v.KeepOnOutage })},
+	{"keep", anyVIP(func(v config.VIP) bool { return v.OnOutage.Keeps() })},
 	{"failover", func(c *cluster) bool { return len(c.failingOver()) > 0 }},
 	{"group", anyVIP(func(v config.VIP) bool { return v.Group != "" })},
 	{"pool", anyVIP(func(v config.VIP) bool { return v.Service != "" })},

@@ -172,7 +172,7 @@ func TestRestartWaitsForConsulOnce(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)
 		for i := range cfg.VIPs {
-			cfg.VIPs[i].KeepOnOutage = true
+			cfg.VIPs[i].OnOutage = config.OutageKeep
 		}
 		cfg.Consul.CheckTTL = 0
 		s := newScript(t, seed, cfg, 1)
@@ -194,7 +194,7 @@ func TestRestartWaitsForConsulOnce(t *testing.T) {
 func TestRestartWhileTheAddressIsUnbound(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)
-		cfg.Hooks, cfg.Consul.SessionTTL, cfg.VIPs[1].KeepOnOutage = hooks, 30*sec, true
+		cfg.Hooks, cfg.Consul.SessionTTL, cfg.VIPs[1].OnOutage = hooks, 30*sec, config.OutageKeep
 		s := newScript(t, seed, cfg, 1)
 		s.perform(func() {
 			owner := s.owner()

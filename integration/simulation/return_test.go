@@ -59,7 +59,7 @@ func (s script) expectOneOwner(old *host, heal func(), within time.Duration) {
 
 // returnTime is how long docs/reference/failures.md lets a replaced owner answer after its return.
 func returnTime(v config.VIP) time.Duration {
-	if v.FailoverOnOutage {
+	if v.OnOutage.FailsOver() {
 		return 500 * ms
 	}
 	return yieldsWithin
@@ -109,7 +109,7 @@ func TestKeeperMeetsTheHolderBehindASwitch(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
 				cfg := shippedConfig()
 				cfg.VIPs[0].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
-				cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].HostCheck.Misses = true, 0
+				cfg.VIPs[0].OnOutage, cfg.VIPs[0].HostCheck.Misses = config.OutageKeep, 0
 				s := newScript(t, seed, cfg, 3)
 				s.behind(dropsProbes)
 				s.perform(func() {

@@ -83,7 +83,7 @@ func (c *cluster) play(round []fault) {
 func (c *cluster) betweenShortFaults() time.Duration {
 	pause := recovers
 	for _, v := range c.base.VIPs {
-		if v.FailoverOnOutage {
+		if v.OnOutage.FailsOver() {
 			pause = max(pause, v.DeadMan+5*sec)
 		}
 	}

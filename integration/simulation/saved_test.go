@@ -34,7 +34,7 @@ func inOutages(t *testing.T, cfg config.Config, test func(s script, loseConsul f
 
 func TestRestartsInAnOutageMoveNothing(t *testing.T) {
 	keep, pooled := shippedFailover(), checkedFailover()
-	keep.VIPs[0].FailoverOnOutage = false
+	keep.VIPs[0].OnOutage = config.OutageKeep
 	pooled.VIPs[0].Require, pooled.VIPs[0].Service = nil, web.Service
 	for name, cfg := range map[string]config.Config{"keep": keep, "failover": shippedFailover(), "a check": checkedFailover(), "a pool": pooled} {
 		t.Run(name, func(t *testing.T) {

@@ -33,7 +33,7 @@ func quick(cfg config.Config) config.Config {
 // shippedFailover is shippedConfig with on_outage = "failover".
 func shippedFailover() config.Config {
 	cfg := shippedConfig()
-	cfg.VIPs[0].KeepOnOutage, cfg.VIPs[0].FailoverOnOutage = true, true
+	cfg.VIPs[0].OnOutage = config.OutageFailover
 	return cfg
 }
 
@@ -86,6 +86,9 @@ func (s script) attempt(faults func(), exits ...int) string {
 }
 
 func (s script) owner() *host { return s.ownerOf(s.addr) }
+
+// outageModes has one mode for each variant of a test.
+var outageModes = []config.OnOutage{config.OutageRelease, config.OutageKeep, config.OutageFailover}
 
 // watchMoves returns a function that tells how often the address has moved from now on.
 func (s script) watchMoves() func() int {

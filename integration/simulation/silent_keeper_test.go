@@ -12,7 +12,7 @@ import (
 
 func shippedKeep() config.Config {
 	cfg := shippedConfig()
-	cfg.VIPs[0].KeepOnOutage = true
+	cfg.VIPs[0].OnOutage = config.OutageKeep
 	return cfg
 }
 
@@ -21,7 +21,7 @@ func cappedKeep(hosts, addrs int) config.Config {
 	cfg := shippedConfig()
 	cfg.MaxARPRate, cfg.VIPs = 5*hosts, plainConfig(addrs).VIPs
 	for i := range cfg.VIPs {
-		cfg.VIPs[i].KeepOnOutage, cfg.VIPs[i].Group = true, "web"
+		cfg.VIPs[i].OnOutage, cfg.VIPs[i].Group = config.OutageKeep, "web"
 	}
 	return cfg
 }

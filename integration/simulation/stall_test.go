@@ -21,7 +21,7 @@ func inEachMode(t *testing.T, variants int, test func(t *testing.T, seed uint64,
 				inVariants(t, variants, func(t *testing.T, seed uint64) {
 					cfg := shippedConfig()
 					v := &cfg.VIPs[0]
-					v.Prefix, v.KeepOnOutage, v.FailoverOnOutage = netip.PrefixFrom(addr, addr.BitLen()), mode != "release", mode == "failover"
+					v.Prefix, v.OnOutage = netip.PrefixFrom(addr, addr.BitLen()), config.OnOutage(mode)
 					v.HostCheck = config.HostCheck{Interval: 100 * ms, Misses: config.DefaultMisses(100 * ms)}
 					test(t, seed, cfg)
 				})
@@ -146,7 +146,7 @@ func TestReplacedOwnerWithKeepReturns(t *testing.T) {
 				cfg.VIPs[1].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
 				for i := range cfg.VIPs {
 					v := &cfg.VIPs[i]
-					v.Group, v.KeepOnOutage, v.DeadMan = "g", true, 7*sec
+					v.Group, v.OnOutage, v.DeadMan = "g", config.OutageKeep, 7*sec
 				}
 				s := newScript(t, seed, cfg, 3)
 				s.behind(dropsProbes)
@@ -239,7 +239,7 @@ func TestSwitchStallsWithOtherSettings(t *testing.T) {
 		announcesWithin   time.Duration
 	}{
 		"strict":         {1, 0, func(v *config.VIP) { v.Takeover = config.TakeoverStrict }, 500 * ms},
-		"group":          {3, 0, func(v *config.VIP) { v.Group, v.KeepOnOutage, v.FailoverOnOutage = "g", true, true }, 500 * ms},
+		"group":          {3, 0, func(v *config.VIP) { v.Group, v.OnOutage = "g", config.OutageFailover }, 500 * ms},
 		"preempt":        {4, 0, func(v *config.VIP) { v.PreemptDelay = sec }, 500 * ms},
 		"max_arp_rate":   {2, 15, func(*config.VIP) {}, 10 * sec},
 		"many addresses": {120, 0, func(v *config.VIP) { v.Group = "g" }, sec},
@@ -287,7 +287,7 @@ func TestHistoryOfASessionThatEndsAfterAStall(t *testing.T) {
 			time.Sleep(rejoins[seed])
 			reconnect()
 			want := "outage"
-			if !cfg.VIPs[0].KeepOnOutage && rejoins[seed] >= cfg.Consul.SessionTTL {
+			if !cfg.VIPs[0].OnOutage.Keeps() && rejoins[seed] >= cfg.Consul.SessionTTL {
 				want = "unknown" // the owner has exited before it could write its entry
 			}
 			assert.Regexp(t, `^(\S+ `+want+`,?)+$`, strings.Join(events(), ","))

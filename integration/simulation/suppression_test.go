@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // listener is a station that notes the senders of the frames that reach it.
@@ -163,7 +165,7 @@ func twoKeepersMeet(t *testing.T, maxARPRate int, takeover time.Duration) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := cheapConfig(1)
 		cfg.MaxARPRate = maxARPRate
-		cfg.VIPs[0].KeepOnOutage = true
+		cfg.VIPs[0].OnOutage = config.OutageKeep
 		s := newScript(t, seed, cfg, 2)
 		s.behind(dropsProbes)
 		s.perform(func() {

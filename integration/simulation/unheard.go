@@ -12,7 +12,7 @@ import (
 // neither the lock's record, nor a signal, nor an answer to a probe. Call it with the network's mutex held.
 func (c *cluster) excuseUnheardStandIn(addr netip.Addr, binder, standIn *host) {
 	v := c.vipOf(addr)
-	if !v.FailoverOnOutage || !c.net.segment.arpless[standIn.kernel.mac] {
+	if !v.OnOutage.FailsOver() || !c.net.segment.arpless[standIn.kernel.mac] {
 		return
 	}
 	newcomer, old := binder.latest.Load(), standIn.latest.Load()

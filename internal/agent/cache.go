@@ -81,8 +81,8 @@ func (m *cachedMember) previous(ctx context.Context, within time.Duration) *save
 
 // keepsAny reports whether any address is to outlast an outage. Otherwise the state is saved only for a restart.
 func keepsAny(cfg *config.Config) bool {
-	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.KeepOnOutage }) ||
-		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.KeepOnOutage })
+	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.OnOutage.Keeps() }) ||
+		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.OnOutage.Keeps() })
 }
 
 // startSaver starts the saver. If the configuration needs the saved state, the loop receives it after restoreAfter.

@@ -136,7 +136,7 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle er
 	}
 	finished := finishing.Err() == nil && a.hooks.AwaitIdle(finishing)
 
-	patience, keeps := restartStall, slices.ContainsFunc(serving(vips), func(v *vip.VIP) bool { return v.Config().KeepOnOutage })
+	patience, keeps := restartStall, slices.ContainsFunc(serving(vips), func(v *vip.VIP) bool { return v.Config().OnOutage.Keeps() })
 	if outage, _ := a.member.Outage(); outage && keeps && a.cache.saver != nil {
 		patience = restartStep // the saved state will do
 	}

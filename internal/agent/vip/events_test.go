@@ -167,7 +167,7 @@ func TestUnboundHold(t *testing.T) {
 // The history reports a rival as the remaining owner. So only another member's agent counts as a rival, and only for the
 // contested address.
 func TestRival(t *testing.T) {
-	f := newFakeVIP(func(c *config.VIP) { c.KeepOnOutage = true })
+	f := newFakeVIP(func(c *config.VIP) { c.OnOutage = config.OutageKeep })
 	withMembers(f)
 	own := &ConflictError{Addr: f.vip.Config().Addr(), MAC: memberMAC}
 	m := f.keys.Members["h3"]

@@ -42,7 +42,7 @@ func Shared(cfg *config.Config) Settings {
 		{"preempt", func(v *config.VIP) string { return fmt.Sprint(v.PreemptDelay > 0) }},
 		{"preempt_delay", func(v *config.VIP) string { return textIf(v.PreemptDelay > 0, v.PreemptDelay) }},
 		{"on_loss", func(v *config.VIP) string { return string(v.OnLoss) }},
-		{"on_outage", func(v *config.VIP) string { return v.OnOutage() }},
+		{"on_outage", func(v *config.VIP) string { return string(v.OnOutage) }},
 		{"on_conflict", func(v *config.VIP) string { return textIf(!v.Unbound, v.OnConflict) }},
 		{"takeover", func(v *config.VIP) string { return textIf(!v.Unbound, v.Takeover) }},
 		{"dead_man", func(v *config.VIP) string { return textIf(!v.Unbound, v.DeadMan) }},
