@@ -2,12 +2,16 @@ package announcer
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer/internal/evidence"
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
+	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
@@ -240,4 +244,399 @@ func (s *suspect) setHasAddress(has bool) {
 		}
 	}
 	s.rounds.hasAddress = has
+}
+
+const (
+	// An owner that had the address in the last round gets ownedDelay to answer the probe, which saves the request after it.
+	ownedDelay = minRound / 2
+
+	// witnessDelay is how long a round waits for a host that was not silent before, until it asks a witness.
+	witnessDelay = 2 * time.Millisecond
+
+	// An unknown station may have the address too, so one round in broadcastRounds is also broadcast. Inconclusive rounds do not count.
+	broadcastRounds = 4
+
+	// recheckBurst is how many broadcasts a round of a recheck has, minRound apart.
+	recheckBurst = 4
+
+	// maxUnsent is how long Prove keeps trying when it can send no probe.
+	maxUnsent = time.Second
+)
+
+// round probes the station once, within the budget. If the station is silent, the round first waits for a place in silentRounds,
+// which limits how many such rounds run at once.
+func (s *suspect) round(ctx context.Context) error {
+	p := s.proof
+	if s.rounds.silent() {
+		select {
+		case p.silentRounds <- struct{}{}:
+			defer func() { <-p.silentRounds }()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	if s.rounds.ticket == 0 && p.capped() {
+		s.rounds.ticket = p.sender.budget.Ticket()
+	}
+	res, err := p.sender.reserve(ctx, pace.Demand{Class: pace.ProofClass, Frames: s.nextFrames(), Ticket: s.rounds.ticket})
+	if err != nil {
+		return err
+	}
+	defer res.Release()
+	if s.report() { // a late answer to the last round has cleared the station
+		return nil
+	}
+	s.rounds.began = time.Now()
+	s.ping()
+	switch err := s.probe(ctx, res); {
+	case err == nil:
+		s.rounds.count, s.rounds.unsentSince = s.rounds.count+1, time.Time{}
+		return s.ask(ctx, res)
+	case errors.Is(err, pace.ErrOverBudget):
+	case !errors.Is(err, ErrNotSent):
+		return err
+	case s.rounds.unsentSince.IsZero():
+		s.rounds.unsentSince = time.Now()
+	case time.Since(s.rounds.unsentSince) >= maxUnsent:
+		return fmt.Errorf("probe for %s: %w", p.config.Addr, err)
+	}
+	s.rounds.quick = quickRounds // nothing was sent, so there is no reason to back off
+	return sleep(ctx, answerWindow)
+}
+
+// nextFrames estimates the frames of the next round. A round that needs more is inconclusive if the budget has none left.
+func (s *suspect) nextFrames() int {
+	frames := 1
+	if s.neighbor != nil {
+		frames++
+	}
+	if s.extraTarget() != nil {
+		frames++
+	}
+	if s.needsCopy() || s.needsFilterTest() {
+		frames++
+	}
+	if s.rounds.silent() || s.rounds.count == 0 {
+		frames += s.witnesses.frames()
+	}
+	return frames
+}
+
+// extraTarget returns where the next round sends a second probe, or nil. As a rule that is a broadcast, to find other
+// stations. Broadcasts end at the first claim, because a switch may answer each of them.
+func (s *suspect) extraTarget() net.HardwareAddr {
+	p := s.proof
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case s.unknown(), s.rounds.hasAddress, s.rounds.toBroadcast > 0, s.needsCopy():
+	case p.claims == 0:
+		return frame.Broadcast
+	case s.host.Addr.Is6() && s.progress.LetGo == 0: // the host may have lost its own address, and then hears only the multicast group
+		return s.target()
+	}
+	return nil
+}
+
+// needsCopy reports whether a source filter drops the probes, so that each must be repeated from this host's own address.
+// With IPv6 they come from that address anyway.
+func (s *suspect) needsCopy() bool { return !s.unknown() && s.proof.sender.filter.drops() }
+
+// reached reports whether a probe that was sent at a time has passed all source filters, as far as this Wire can tell.
+// s.neighbor is not nil.
+func (s *suspect) reached(sent time.Time) bool {
+	sender, addr := s.proof.sender, s.proof.config.Addr
+	return addr.Is6() || !sender.source(addr).IsValid() || sender.filter.reaches(s.host.Addr, sent)
+}
+
+// needsFilterTest reports whether the next round should find out if probes reach the station.
+func (s *suspect) needsFilterTest() bool {
+	n := s.neighbor
+	if n == nil || s.reached(time.Now()) {
+		return false
+	}
+	open, _ := s.proof.sender.filter.flushed(s.host.Addr, n.lastReply().flushed)
+	return !open && !s.needsCopy() && (n.hasItsAddress() || s.answeredSince(s.proof.began))
+}
+
+// burst returns how many probes a round has.
+func (s *suspect) burst() int {
+	if s.unknown() && s.proof.config.Recheck && !s.proof.capped() {
+		return recheckBurst
+	}
+	return 1
+}
+
+// probe sends the probes of one round. The judge counts them as one.
+func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
+	if to := s.extraTarget(); to != nil {
+		if _, err := s.send(ctx, res, to, netip.Addr{}); err != nil {
+			return err
+		}
+		s.rounds.toBroadcast = broadcastRounds
+	}
+	at, err := s.send(ctx, res, s.target(), s.host.Addr)
+	for sent := 1; sent < s.burst() && err == nil; sent++ {
+		_ = sleep(ctx, minRound) // send notices the end of ctx
+		_, err = s.send(ctx, res, s.target(), s.host.Addr)
+	}
+	switch p := s.proof; {
+	case err != nil:
+	case s.needsFilterTest():
+		err = p.sender.send(ctx, res, s.rank(), p.neighbors.filterTest(s.neighbor))
+	case s.needsCopy():
+		err = p.sender.sendCopy(ctx, res, s.rank(), s.target(), p.config.Addr, Nonce{})
+	}
+	if err == nil {
+		s.rounds.began = at
+		s.proof.locked(func() { s.facts.Probed(s.proof.at(at)) })
+	}
+	return err
+}
+
+// rank returns the rank of the probes at the pacer.
+func (s *suspect) rank() int {
+	if s.rounds.hasAddress {
+		return ownedRank
+	}
+	return normalRank
+}
+
+// send sends one probe, and returns when the pacer let it go. host is the receiver's own address, or zero.
+func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.HardwareAddr, host netip.Addr) (at time.Time, err error) {
+	p := s.proof
+	err = p.sender.send(ctx, res, s.rank(), func(own net.HardwareAddr) frame.Frame {
+		at = time.Now()
+		if !IsStation(to) {
+			p.locked(func() { p.broadcasts, p.broadcastAt = p.broadcasts+1, at })
+		}
+		return p.sender.protocol.Probe(to, own, p.config.Source, p.config.Addr, host)
+	})
+	return at, err
+}
+
+// ask follows a probe with requests to the station and to a witness, until the station answers or the window ends.
+func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
+	p, asked := s.proof, s.rounds.began
+	if s.rounds.hasAddress && !s.pinger.unanswered && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
+		return nil
+	}
+	var heard <-chan struct{}
+	if s.neighbor != nil {
+		r, err := p.neighbors.request(ctx, res, s.neighbor, normalRank)
+		if transient(err) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		heard, asked = r.heard, r.at
+	}
+	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
+	// witness. So the witness is asked right after such a host.
+	answered := !s.rounds.silent() && s.awaitAnswer(ctx, heard, asked.Add(witnessDelay))
+	if !answered && s.kind != stranger {
+		if err := s.witnesses.ask(ctx, res, asked); err != nil {
+			return err
+		}
+	}
+	if answered || s.awaitAnswer(ctx, heard, asked.Add(answerWindow)) {
+		s.report()
+		return nil
+	}
+	onTime := time.Since(asked) <= answerWindow+maxLate
+	if s.reportAll(ctx) && onTime && (s.kind == stranger || !s.witnesses.exist()) {
+		p.locked(s.facts.NoWitness)
+	}
+	return nil
+}
+
+// awaitAnswer reports whether the station claims the address until a time, or heard is closed. heard may be nil.
+func (s *suspect) awaitAnswer(ctx context.Context, heard <-chan struct{}, until time.Time) bool {
+	t := time.NewTimer(time.Until(until))
+	defer t.Stop()
+	for s.current().Claims == s.progress.Claims {
+		select {
+		case <-s.news:
+		case <-heard:
+			return true
+		case <-t.C:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+const (
+	// minRound is the time between the rounds of one host, so that one disturbance of the link does not swallow the
+	// answers of several.
+	minRound = time.Millisecond
+
+	// maxRound is the longest time between the rounds of a silent host. It keeps a long wait at 30 frames a second.
+	maxRound = 100 * time.Millisecond
+
+	// A station that keeps answering is asked slowFactor times less often. It may go on for a whole TTL.
+	slowFactor = 20
+
+	// After an answer, quickRounds silent rounds follow without a pause, so that one lost frame does not slow the proof.
+	quickRounds = 3
+
+	// cappedStrangerPause is the time between two rounds under a budget, while a station that is no known owner answers for
+	// the address. It will hardly let go, and other proofs need the frames.
+	cappedStrangerPause = 2 * time.Second
+)
+
+// A finding is what a round has added to the evidence.
+type finding int
+
+const (
+	inconclusive finding = iota // nothing
+	owned                       // a claim
+	released                    // an answer for the station's own address only
+	silent                      // an unanswered probe that counts towards a silence
+)
+
+func findingOf(before, after evidence.Progress) finding {
+	switch {
+	case after.Claims > before.Claims:
+		return owned
+	case after.LetGo > before.LetGo:
+		return released
+	case after.Silent > before.Silent:
+		return silent
+	}
+	return inconclusive
+}
+
+// roundHistory is what a suspect remembers of its rounds, to plan the next one.
+type roundHistory struct {
+	count, lost int       // all rounds, and those in which a frame turned out to be lost
+	began       time.Time // the start of the last round
+	answered    time.Time // the start of the last round with a claim that was not a switch's
+	hasAddress  bool      // the last finding was a claim
+	silentSince time.Time // the start of the current run of unanswered rounds; zero: the last round had an answer
+	unsentSince time.Time // likewise for probes that could not be sent
+	fruitless   int       // inconclusive rounds in a row
+	quick       int       // how many more silent rounds follow without a pause
+	toBroadcast int       // findings until the next broadcast
+	ticket      uint64    // the place in the queue of the budget, kept while the evidence grows; 0: none
+}
+
+func (r *roundHistory) silent() bool { return !r.silentSince.IsZero() }
+
+// add records the finding of the last round, and how many earlier rounds turned out to be lost.
+func (r *roundHistory) add(f finding, lost int) {
+	r.lost, r.quick, r.fruitless = r.lost+lost, max(r.quick-1, 0), r.fruitless+1
+	if f != inconclusive {
+		r.fruitless, r.toBroadcast = 0, max(r.toBroadcast-1, 0)
+	}
+	switch {
+	case f == owned:
+		r.silentSince, r.quick, r.toBroadcast = time.Time{}, quickRounds, 0
+	case f == released:
+		r.silentSince, r.quick = time.Time{}, quickRounds
+	case !r.silent():
+		r.silentSince = r.began
+	}
+}
+
+// spacing returns the time from a silent round to the next. It spreads the missing probes over the time that is left, and backs
+// off while rounds are inconclusive. Under a budget all but the last two go at once, before other proofs take the frames.
+func (r *roundHistory) spacing(missing int, left time.Duration, capped bool) time.Duration {
+	backoff := min(time.Duration(r.fruitless)*answerWindow, maxRound)
+	switch {
+	case r.quick > 0:
+		return 0
+	case !capped:
+		return max(backoff, min(left/time.Duration(max(missing-1, 1)), maxRound))
+	case missing > 2:
+		return backoff
+	}
+	return max(backoff, left)
+}
+
+// awaitLateAnswer lets a round under a budget wait for a host that answers slowly. The next round may be seconds away.
+func (s *suspect) awaitLateAnswer(ctx context.Context) {
+	if s.proof.capped() && s.answeredSince(s.proof.began) {
+		s.rest(ctx, s.rounds.began.Add(min(s.neighbor.answerTime()+answerWindow, maxAnswer)))
+		s.report()
+	}
+}
+
+// pause waits until the next round is due, or ctx ends.
+func (s *suspect) pause(ctx context.Context, f finding) {
+	p, began, lack := s.proof, s.rounds.began, s.progress.Lack
+	if f == owned && s.pinger.dropped() && s.pinger.lostPing() {
+		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
+	}
+	var claimed, direct bool
+	p.locked(func() { claimed, direct = p.claims > 0, p.result.Answered })
+	switch until := p.began.Add(lack.Until); {
+	case f == owned && !s.pinger.dropped() && (direct || s.pinger.count() > 0):
+		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*s.ownedSpacing())))
+	case p.capped() && p.strangerAnswers():
+		_ = sleepUntil(ctx, began.Add(cappedStrangerPause), nil)
+	case !s.rounds.silent(): // the station has answered, so only the spacing below applies
+	case lack.Probes > 0: // the silence needs more probes
+		s.rest(ctx, began.Add(s.rounds.spacing(lack.Probes, until.Sub(began), p.capped())))
+	case p.capped(), s.unknown() && claimed: // all probes are sent, and another would use the budget or make a switch answer again
+		s.rest(ctx, until)
+		s.reportAll(ctx)
+	default: // all probes are sent, but one more at the end finds a host that has stalled for longer than assumed
+		s.rest(ctx, until.Add(-answerWindow))
+	}
+	s.space(ctx, began)
+	if s.keepsAnswering() {
+		s.progress = s.current() // a claim during the wait is no answer to the next round
+	}
+}
+
+// space waits at least minRound after the last frame. While the station has the address it may wait longer: see
+// ownedSpacing. That wait ends when the host releases another address, because its addresses often expire together.
+func (s *suspect) space(ctx context.Context, last time.Time) {
+	var released <-chan struct{}
+	if s.rounds.hasAddress && s.neighbor != nil {
+		_, released = s.neighbor.released.Get()
+	}
+	if sleepUntil(ctx, last.Add(minRound), nil) == nil && s.rounds.hasAddress && !s.pinger.unanswered {
+		_ = sleepUntil(ctx, last.Add(s.ownedSpacing()), released)
+	}
+}
+
+// ownedSpacing is the time between two frames for an address that the station still has.
+func (s *suspect) ownedSpacing() time.Duration {
+	shared := time.Duration(s.proof.owned.Load()) * time.Second / ownedRate
+	if s.keepsAnswering() {
+		return slowFactor * max(shared, minRound)
+	}
+	return shared
+}
+
+// keepsAnswering reports whether the station has claimed the address in the last round, later than a killed owner's kernel could.
+func (s *suspect) keepsAnswering() bool {
+	quickFor := s.proof.config.Lifetime
+	if s.kind != owner { // only a long silence can clear such a station, so quick probes would gain little
+		quickFor = min(quickFor, steadyAfter)
+	}
+	return quickFor > 0 && time.Since(s.proof.began) >= quickFor && s.rounds.hasAddress && s.rounds.fruitless == 0
+}
+
+// rest waits until a time, or for a late answer of the station.
+func (s *suspect) rest(ctx context.Context, until time.Time) {
+	var replied <-chan struct{}
+	if s.neighbor != nil {
+		_, replied = s.neighbor.replied.Get()
+	}
+	if deadline := s.proof.deadline; s.rounds.fruitless > 0 && s.rounds.began.Before(deadline) && deadline.Before(until) {
+		until = deadline // no witness has answered, but a round after the deadline counts without one
+	}
+	if time.Now().Before(until) && !s.answeredSince(s.rounds.began) {
+		s.awaitAnswer(ctx, replied, until)
+	}
+}
+
+// answeredSince reports whether the station has answered a request for its own address after t.
+func (s *suspect) answeredSince(t time.Time) bool {
+	return s.neighbor != nil && s.neighbor.lastReply().at.After(t)
 }

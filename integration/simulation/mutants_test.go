@@ -42,7 +42,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"one lost answer is taken for a proof",
-		"announcer/losses.go",
+		"announcer/path.go",
 		"return max(minRounds, ", "return min(1, ",
 		"two hosts answer", "^(kill|loss|move|pause)$",
 	},
@@ -72,7 +72,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a host is dead although no witness answers",
-		"announcer/hostcheck_report.go",
+		"announcer/hostcheck.go",
 		"h.witnesses.lastReply().at, h.witnesses.lastSeen())", "iv.began, iv.began)\nh.witnesses = &witnesses{}",
 		"which it could hear|moved because of a short fault", "^(stall of the switch|frames filtered|move|pause)$",
 	},
@@ -84,13 +84,13 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a missing ping is a miss that decides",
-		"announcer/hostcheck_followup.go",
+		"announcer/hostcheck.go",
 		"	if iv.usedARP || !pinged {", "	h.config.Fallback = nil\nif false {",
 		"which it could hear|moved because of a short fault", "^(pings filtered|move|pause)$",
 	},
 	{
 		"a witness that answers pings vouches for ARP",
-		"announcer/hostcheck_report.go",
+		"announcer/hostcheck.go",
 		"due, ok := h.judge.Witnessed(h.witnesses.lastReply().at,", "h.witnesses.ping()\ndue, ok := h.judge.Witnessed(h.witnesses.lastSeen(),",
 		"which it could hear", "^(ARP policed|move|pause)$",
 	},
