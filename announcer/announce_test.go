@@ -303,7 +303,7 @@ func TestAnnounceInvalid(t *testing.T) {
 	w := New(newFakeSocket(), ourMAC, IPv4, Options{})
 	for _, addr := range []netip.Addr{{}, netip.MustParseAddr("fd00::64")} {
 		err := w.Announce(t.Context(), Announcement{Addr: addr, Schedule: fixed(time.Second, 0)}, nil)
-		require.ErrorIs(t, err, ErrUnsupportedFamily)
+		require.ErrorIs(t, err, errUnsupportedFamily)
 	}
 	for _, s := range []Schedule{
 		{},

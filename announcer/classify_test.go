@@ -57,41 +57,41 @@ func TestClassify(t *testing.T) {
 		frame string
 		want  FrameKind
 	}{
-		"request claims":          {peerRequest, FrameClaim},
-		"reply claims":            {peerReply, FrameClaim},
-		"gratuitous reply claims": {"0001 0800 0604 0002 020000000099 0a4d0064 020000000099 0a4d0064", FrameClaim},
-		"request for another":     {"0001 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0007", FrameClaim},
-		"padded to 60 bytes":      {peerRequest + "000000000000000000000000000000000000", FrameClaim},
-		"trailing bytes":          {peerRequest + "deadbeef", FrameClaim},
+		"request claims":          {peerRequest, kindClaim},
+		"reply claims":            {peerReply, kindClaim},
+		"gratuitous reply claims": {"0001 0800 0604 0002 020000000099 0a4d0064 020000000099 0a4d0064", kindClaim},
+		"request for another":     {"0001 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0007", kindClaim},
+		"padded to 60 bytes":      {peerRequest + "000000000000000000000000000000000000", kindClaim},
+		"trailing bytes":          {peerRequest + "deadbeef", kindClaim},
 
-		"probe":                    {"0001 0800 0604 0001 020000000099 00000000 000000000000 0a4d0064", FrameProbe},
-		"reply from no address":    {"0001 0800 0604 0002 020000000099 00000000 020000000001 0a4d0064", FrameProbe},
-		"own announcement":         {announceRequest, FrameOwn},
-		"second interface's reply": {"0001 0800 0604 0002 020000000002 0a4d0064 020000000099 0a4d0001", FrameOwn},
-		"request for the VIP":      {"0001 0800 0604 0001 020000000099 0a4d0007 000000000000 0a4d0064", FrameOtherAddress},
-		"claim of another address": {"0001 0800 0604 0001 020000000099 0a4d0065 000000000000 0a4d0065", FrameOtherAddress},
+		"probe":                    {"0001 0800 0604 0001 020000000099 00000000 000000000000 0a4d0064", kindProbe},
+		"reply from no address":    {"0001 0800 0604 0002 020000000099 00000000 020000000001 0a4d0064", kindProbe},
+		"own announcement":         {announceRequest, kindOwn},
+		"second interface's reply": {"0001 0800 0604 0002 020000000002 0a4d0064 020000000099 0a4d0001", kindOwn},
+		"request for the VIP":      {"0001 0800 0604 0001 020000000099 0a4d0007 000000000000 0a4d0064", kindOtherAddress},
+		"claim of another address": {"0001 0800 0604 0001 020000000099 0a4d0065 000000000000 0a4d0065", kindOtherAddress},
 
-		"zero MAC":               {"0001 0800 0604 0001 000000000000 0a4d0064 000000000000 0a4d0064", FrameBadMAC},
-		"broadcast MAC":          {"0001 0800 0604 0002 ffffffffffff 0a4d0064 000000000000 0a4d0064", FrameBadMAC},
-		"multicast MAC":          {"0001 0800 0604 0002 01005e000001 0a4d0064 000000000000 0a4d0064", FrameBadMAC},
-		"bad MAC, other address": {"0001 0800 0604 0002 ffffffffffff 0a4d0065 000000000000 0a4d0065", FrameOtherAddress},
+		"zero MAC":               {"0001 0800 0604 0001 000000000000 0a4d0064 000000000000 0a4d0064", kindBadMAC},
+		"broadcast MAC":          {"0001 0800 0604 0002 ffffffffffff 0a4d0064 000000000000 0a4d0064", kindBadMAC},
+		"multicast MAC":          {"0001 0800 0604 0002 01005e000001 0a4d0064 000000000000 0a4d0064", kindBadMAC},
+		"bad MAC, other address": {"0001 0800 0604 0002 ffffffffffff 0a4d0065 000000000000 0a4d0065", kindOtherAddress},
 
-		"IEEE 802 hardware":   {"0006 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
-		"not IPv4":            {"0001 86dd 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
-		"operation 0":         {"0001 0800 0604 0000 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
-		"inverse ARP":         {"0001 0800 0604 0008 020000000099 0a4d0064 000000000000 0a4d0064", FrameForeign},
-		"IPv6 lengths":        {"0001 86dd 0610 0001 020000000099 fd000000000000000000000000000064 000000000000 fd000000000000000000000000000064", FrameForeign},
-		"IPv4 16 bytes long":  {"0001 0800 0610 0001 020000000099 00000000000000000000ffff0a4d0064 000000000000 00000000000000000000ffff0a4d0064", FrameMalformed},
-		"8-byte MACs":         {"0001 0800 0804 0001 0200000000000099 0a4d0064 0000000000000000 0a4d0064", FrameMalformed},
-		"no MACs at all":      {"0001 0800 0004 0001 0a4d0064 0a4d0064", FrameMalformed},
-		"no addresses at all": {"0001 0800 0600 0001 020000000099 000000000000", FrameMalformed},
-		"wrong lengths":       {"0001 0800 ffff 0001 020000000099 0a4d0064 000000000000 0a4d0064", FrameMalformed},
-		"empty":               {"", FrameMalformed},
+		"IEEE 802 hardware":   {"0006 0800 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", kindForeign},
+		"not IPv4":            {"0001 86dd 0604 0001 020000000099 0a4d0064 000000000000 0a4d0064", kindForeign},
+		"operation 0":         {"0001 0800 0604 0000 020000000099 0a4d0064 000000000000 0a4d0064", kindForeign},
+		"inverse ARP":         {"0001 0800 0604 0008 020000000099 0a4d0064 000000000000 0a4d0064", kindForeign},
+		"IPv6 lengths":        {"0001 86dd 0610 0001 020000000099 fd000000000000000000000000000064 000000000000 fd000000000000000000000000000064", kindForeign},
+		"IPv4 16 bytes long":  {"0001 0800 0610 0001 020000000099 00000000000000000000ffff0a4d0064 000000000000 00000000000000000000ffff0a4d0064", kindMalformed},
+		"8-byte MACs":         {"0001 0800 0804 0001 0200000000000099 0a4d0064 0000000000000000 0a4d0064", kindMalformed},
+		"no MACs at all":      {"0001 0800 0004 0001 0a4d0064 0a4d0064", kindMalformed},
+		"no addresses at all": {"0001 0800 0600 0001 020000000099 000000000000", kindMalformed},
+		"wrong lengths":       {"0001 0800 ffff 0001 020000000099 0a4d0064 000000000000 0a4d0064", kindMalformed},
+		"empty":               {"", kindMalformed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, listeners := classifyPayload(unhex(t, tc.frame), since)
 			require.Equal(t, tc.want.String(), m.kind.String())
-			if tc.want != FrameClaim {
+			if tc.want != kindClaim {
 				require.Empty(t, listeners)
 				return
 			}
@@ -107,13 +107,13 @@ func TestClassifyTruncated(t *testing.T) {
 	frame := unhex(t, peerRequest)
 	for n := range len(frame) {
 		m, _ := classifyPayload(frame[:n], since)
-		require.Equal(t, FrameMalformed, m.kind, "%d bytes", n)
+		require.Equal(t, kindMalformed, m.kind, "%d bytes", n)
 	}
 }
 
 func TestClassifyElsewhere(t *testing.T) {
 	m, listeners := classify(Inbound{Payload: unhex(t, peerRequest), Elsewhere: true}, nil, nil, nil)
-	require.Equal(t, FrameElsewhere, m.kind)
+	require.Equal(t, kindElsewhere, m.kind)
 	require.Empty(t, listeners)
 }
 
@@ -128,16 +128,16 @@ func TestClassifyStale(t *testing.T) {
 	}
 
 	m, listeners := classify(at(-1), &frame.ARP, of, own)
-	require.Equal(t, FrameStale, m.kind)
+	require.Equal(t, kindStale, m.kind)
 	require.Empty(t, listeners)
 	require.Zero(t, lookups, "isOwn is called only for a frame that would be a claim")
 
 	m, listeners = classify(at(0), &frame.ARP, of, own)
-	require.Equal(t, FrameClaim, m.kind)
+	require.Equal(t, kindClaim, m.kind)
 	require.Equal(t, []*Listener{early}, listeners)
 
 	m, listeners = classify(at(time.Second), &frame.ARP, of, own)
-	require.Equal(t, FrameClaim, m.kind)
+	require.Equal(t, kindClaim, m.kind)
 	require.Equal(t, []*Listener{early, late}, listeners)
 }
 
@@ -154,14 +154,14 @@ func TestVerdictNames(t *testing.T) {
 
 func TestCounts(t *testing.T) {
 	var c Tally
-	c.add(FrameClaim)
-	c.add(FrameClaim)
-	c.add(FrameElsewhere)
+	c.add(kindClaim)
+	c.add(kindClaim)
+	c.add(kindElsewhere)
 	counts := c.Counts()
 	require.Len(t, counts, int(frameKinds))
-	require.EqualValues(t, 2, counts[FrameClaim])
-	require.EqualValues(t, 1, counts[FrameElsewhere])
-	require.Zero(t, counts[FrameOwn])
+	require.EqualValues(t, 2, counts[kindClaim])
+	require.EqualValues(t, 1, counts[kindElsewhere])
+	require.Zero(t, counts[kindOwn])
 }
 
 // The bytes alone decide what is a claim. The test reads them without the ARP codec.
@@ -183,7 +183,7 @@ func FuzzClassify(f *testing.F) {
 			b[8]&1 == 0 && !bytes.Equal(b[8:14], unknownMAC) &&
 			!bytes.Equal(b[8:14], ourMAC) && !bytes.Equal(b[8:14], secondMAC) &&
 			bytes.Equal(b[14:18], vip.AsSlice())
-		require.Equal(t, want, m.kind == FrameClaim, "%s: % x", m.kind, b)
+		require.Equal(t, want, m.kind == kindClaim, "%s: % x", m.kind, b)
 		require.Equal(t, want, len(listeners) == 1)
 		if want {
 			require.Equal(t, b[8:14], []byte(m.MAC))

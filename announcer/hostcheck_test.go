@@ -320,7 +320,7 @@ func TestCheckHostEnds(t *testing.T) {
 		none := func(HostState) {}
 		c := checkConfig()
 		c.Host.Addr = netip.MustParseAddr("fd00::64")
-		require.ErrorIs(t, w.CheckHost(t.Context(), c, none), ErrUnsupportedFamily)
+		require.ErrorIs(t, w.CheckHost(t.Context(), c, none), errUnsupportedFamily)
 		for name, change := range map[string]func(c *HostCheckConfig){
 			"no MAC":       func(c *HostCheckConfig) { c.Host.MACs = nil },
 			"group MAC":    func(c *HostCheckConfig) { c.Host.MACs = []net.HardwareAddr{broadcast} },

@@ -92,7 +92,7 @@ func (ls *probeListeners) unsubscribe(addr netip.Addr, l probeListener) {
 // deliver passes a message to the listeners of its address.
 func (ls *probeListeners) deliver(m message) {
 	switch m.kind {
-	case FrameProbe:
+	case kindProbe:
 		all := ls.byAddr.of(m.Target)
 		if len(all) == 0 || m.Nonce != (Nonce{}) && ls.own.mayBeOwn(m.MAC) {
 			return // a switch may reflect our own ready, which would pass for released: they have the same nonce
@@ -100,7 +100,7 @@ func (ls *probeListeners) deliver(m message) {
 		for _, l := range all {
 			l.recordProbe(m)
 		}
-	case FrameClaim, FrameOtherAddress:
+	case kindClaim, kindOtherAddress:
 		for _, l := range ls.byAddr.of(m.Sender) {
 			l.recordClaim(m.MAC)
 		}

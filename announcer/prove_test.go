@@ -395,7 +395,7 @@ func TestProveEnds(t *testing.T) {
 	inBubble(t, Options{}, func(t *testing.T, w *Wire, sock *fakeSocket) {
 		s := arrange(t, w, sock)
 		_, err := w.Prove(t.Context(), ProofConfig{Addr: netip.MustParseAddr("fd00::64")})
-		require.ErrorIs(t, err, ErrUnsupportedFamily)
+		require.ErrorIs(t, err, errUnsupportedFamily)
 
 		for name, begin := range map[string]func(){
 			"owned":   func() { s.peer.set(vip, true) },

@@ -120,7 +120,7 @@ func TestMeet(t *testing.T) {
 
 		require.NoError(t, w.Meet(t.Context(), source, gatewayAddr))
 		require.Equal(t, 8, s.gateway.count(gatewayAddr), "it is known")
-		require.ErrorIs(t, w.Meet(t.Context(), source, vip6), ErrUnsupportedFamily)
+		require.ErrorIs(t, w.Meet(t.Context(), source, vip6), errUnsupportedFamily)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorIs(t, w.Meet(ctx, source, otherVIP), context.Canceled)

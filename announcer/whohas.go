@@ -44,7 +44,7 @@ type Answer struct {
 // If nobody answers and [Wire.Copies] is true, it starts again and asks as a client does. A proxy may answer that.
 //
 // The error wraps ErrNotSent if no frame could be sent: whether anybody has the address is
-// then unknown. Else it wraps ErrUnsupportedFamily, or is ErrClosed or the cause of ctx.
+// then unknown. Else it wraps errUnsupportedFamily, or is ErrClosed or the cause of ctx.
 func (w *Wire) WhoHas(ctx context.Context, q Query) ([]Answer, error) {
 	addr, err := w.family.unmap(q.Addr)
 	switch {

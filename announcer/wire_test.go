@@ -19,10 +19,10 @@ import (
 func TestOpenWithoutEthernetAddress(t *testing.T) {
 	for _, mac := range []net.HardwareAddr{nil, make(net.HardwareAddr, frame.MACLen)} {
 		_, err := Open(&net.Interface{Index: 1, Name: "lo", Flags: net.FlagLoopback, HardwareAddr: mac}, IPv4, Options{})
-		require.ErrorIs(t, err, ErrUnsupportedInterface)
+		require.ErrorIs(t, err, errUnsupportedInterface)
 	}
 	_, err := Open(&net.Interface{Index: 2, Name: "tun0"}, IPv4, Options{})
-	require.ErrorIs(t, err, ErrUnsupportedInterface)
+	require.ErrorIs(t, err, errUnsupportedInterface)
 }
 
 func TestRunContinuesAfterReadErrors(t *testing.T) {

@@ -50,7 +50,7 @@ func (c *checker) config(body hcl.Body) *Config {
 			`No floating address is defined. Add one, for example: vip "10.77.0.100" {}`)
 	}
 	cfg := &Config{
-		LogLevel:   value(c, raw.LogLevel, DefaultLogLevel, logLevel),
+		LogLevel:   value(c, raw.LogLevel, defaultLogLevel, logLevel),
 		LogJSON:    value(c, raw.LogJSON, false, unchecked[bool]),
 		NodeName:   value(c, raw.NodeName, "", nodeName),
 		Socket:     value(c, raw.Socket, DefaultSocket, socketPath),
@@ -116,7 +116,7 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 		Priority:     once(c, raw.Priority, DefaultPriority, priority),
 		OnConflict:   value(c, raw.OnConflict, def.onConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
 		OnLoss:       value(c, raw.OnLoss, def.onLoss, choice(LossExit, LossContend)),
-		Takeover:     value(c, raw.Takeover, DefaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
+		Takeover:     value(c, raw.Takeover, defaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
 		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
 		Require:      once(c, raw.Require, nil, checkNames),
@@ -180,7 +180,7 @@ func (c *checker) preemptDelay(raw rawVIP) time.Duration {
 
 func (c *checker) announce(raw rawAnnounce) Announce {
 	raw = complete(c.env, raw, "vip", "announce")
-	interval := value(c, raw.Interval, DefaultInterval, interval)
+	interval := value(c, raw.Interval, defaultInterval, interval)
 	return Announce{
 		Interval: interval,
 		Jitter:   value(c, raw.Jitter, interval/10, jitter(interval)),

@@ -27,8 +27,8 @@ type Pool struct {
 	Template VIP
 }
 
-// Contains reports whether an address is in the pool. A link-local one never is.
-func (p *Pool) Contains(addr netip.Addr) bool {
+// contains reports whether an address is in the pool. A link-local one never is.
+func (p *Pool) contains(addr netip.Addr) bool {
 	_, found := slices.BinarySearchFunc(p.Addresses, addr, Range.compare)
 	return found && !addr.IsLinkLocalUnicast()
 }
@@ -44,7 +44,7 @@ func (p *Pool) Allows(service string) bool {
 // PoolOf returns the pool that contains an address, or nil.
 func (c *Config) PoolOf(addr netip.Addr) *Pool {
 	for i := range c.Pools {
-		if c.Pools[i].Contains(addr) {
+		if c.Pools[i].contains(addr) {
 			return &c.Pools[i]
 		}
 	}
@@ -107,7 +107,7 @@ type defaults struct {
 }
 
 var (
-	vipDefaults = defaults{DefaultOnConflict, DefaultOnLoss, DefaultWhenNoneFit}
+	vipDefaults = defaults{defaultOnConflict, defaultOnLoss, defaultWhenNoneFit}
 	// One job must not end the process, and an address leaves with its service.
 	poolDefaults = defaults{ConflictContend, LossContend, NoneFitRelease}
 )

@@ -107,9 +107,9 @@ func FuzzRanges(f *testing.F) {
 		pool := Pool{Addresses: ranges}
 		for i, r := range ranges {
 			require.Equal(t, r.First.BitLen(), r.Last.BitLen())
-			require.True(t, pool.Contains(r.First) && pool.Contains(r.Last), "%s", r)
+			require.True(t, pool.contains(r.First) && pool.contains(r.Last), "%s", r)
 			if next := r.Last.Next(); i+1 == len(ranges) || ranges[i+1].First != next {
-				require.False(t, pool.Contains(next), "%s", next)
+				require.False(t, pool.contains(next), "%s", next)
 			}
 			again, complaint := addressRange(r.String())
 			require.Empty(t, complaint)

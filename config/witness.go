@@ -32,7 +32,7 @@ func (c *checker) witnesses(blocks []rawHostCheck, def []netip.Addr) []netip.Add
 func (c *checker) fixedWitnesses() {
 	for _, key := range c.witnessKeys {
 		for _, addr := range key.addrs {
-			if c.isFloating(addr) || c.pooled.Contains(addr) {
+			if c.isFloating(addr) || c.pooled.contains(addr) {
 				c.report("Invalid witnesses", key.at,
 					fmt.Sprintf("%s is a floating address, or in a pool. Name a station that is always there, such as a switch.", addr))
 			}

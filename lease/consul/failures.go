@@ -13,13 +13,13 @@ type Operation int
 
 // The operations.
 const (
-	OperationWatch   Operation = iota // a blocking query for the keys
-	OperationRead                     // of keys, at once
-	OperationWrite                    // a transaction
-	OperationRenew                    // of the session
-	OperationSession                  // everything else about sessions
-	OperationCheck                    // a refresh of the check of this process
-	OperationAgent                    // everything else that the local agent is asked
+	operationWatch   Operation = iota // a blocking query for the keys
+	operationRead                     // of keys, at once
+	operationWrite                    // a transaction
+	operationRenew                    // of the session
+	operationSession                  // everything else about sessions
+	operationCheck                    // a refresh of the check of this process
+	operationAgent                    // everything else that the local agent is asked
 	operations                        // the number of operations
 )
 
@@ -69,17 +69,17 @@ func operationOf(r *http.Request) Operation {
 	path := apiPath(r)
 	switch {
 	case strings.HasPrefix(path, "/v1/kv/") && r.URL.Query().Has("index"):
-		return OperationWatch
+		return operationWatch
 	case strings.HasPrefix(path, "/v1/kv/"), path == txnPath && r.URL.Query().Has("consistent"):
-		return OperationRead
+		return operationRead
 	case path == txnPath:
-		return OperationWrite
+		return operationWrite
 	case strings.HasPrefix(path, "/v1/session/renew/"):
-		return OperationRenew
+		return operationRenew
 	case strings.HasPrefix(path, "/v1/session/"):
-		return OperationSession
+		return operationSession
 	case strings.HasPrefix(path, "/v1/agent/check/"):
-		return OperationCheck
+		return operationCheck
 	}
-	return OperationAgent
+	return operationAgent
 }

@@ -26,19 +26,19 @@ func TestFailures(t *testing.T) {
 	defer client.Close()
 	keys := kv.NewKeys("p")
 	for operation, request := range map[Operation]func(context.Context) error{
-		OperationWatch: func(ctx context.Context) error {
+		operationWatch: func(ctx context.Context) error {
 			_, err := client.list(ctx, keys.Folder(), 7, time.Second, time.Second)
 			return err
 		},
-		OperationRead:  func(ctx context.Context) error { _, err := client.ReadLock(ctx, "p/a/.lock"); return err },
-		OperationWrite: func(ctx context.Context) error { _, err := client.Commit(ctx, Set("p/a/pin", nil)); return err },
-		OperationRenew: func(ctx context.Context) error { return client.RenewSession(ctx, "id") },
-		OperationSession: func(ctx context.Context) error {
+		operationRead:  func(ctx context.Context) error { _, err := client.ReadLock(ctx, "p/a/.lock"); return err },
+		operationWrite: func(ctx context.Context) error { _, err := client.Commit(ctx, Set("p/a/pin", nil)); return err },
+		operationRenew: func(ctx context.Context) error { return client.RenewSession(ctx, "id") },
+		operationSession: func(ctx context.Context) error {
 			_, err := client.CreateSession(ctx, "name", "", time.Minute)
 			return err
 		},
-		OperationCheck: func(ctx context.Context) error { return client.PassCheck(ctx, "id", time.Second) },
-		OperationAgent: func(ctx context.Context) error { _, err := client.Agent(ctx); return err },
+		operationCheck: func(ctx context.Context) error { return client.PassCheck(ctx, "id", time.Second) },
+		operationAgent: func(ctx context.Context) error { _, err := client.Agent(ctx); return err },
 	} {
 		before := client.Failures.Counts()
 		require.Error(t, request(t.Context()))

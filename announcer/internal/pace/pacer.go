@@ -18,9 +18,9 @@ const (
 	// broadcasts, which every host of the segment must process, take 7 Mbit/s at most.
 	FrameRate rate.Limit = 10_000
 
-	// FrameBurst is the number of frames that may be sent without a gap. It fits into
+	// frameBurst is the number of frames that may be sent without a gap. It fits into
 	// any receive queue and keeps up the rate if a timer is late.
-	FrameBurst = 32
+	frameBurst = 32
 
 	pacerTick = time.Millisecond
 )
@@ -61,7 +61,7 @@ type queuedFrame struct {
 }
 
 // NewLimiter returns a limiter with the rate of a Pacer.
-func NewLimiter() *rate.Limiter { return rate.NewLimiter(FrameRate, FrameBurst) }
+func NewLimiter() *rate.Limiter { return rate.NewLimiter(FrameRate, frameBurst) }
 
 // NewPacer returns a Pacer that sends nothing before Run.
 func NewPacer() *Pacer {

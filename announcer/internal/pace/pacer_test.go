@@ -82,8 +82,8 @@ func TestPacerRate(t *testing.T) {
 			<-done
 		}
 		require.Zero(t, at[0], "a single frame does not wait")
-		require.Zero(t, at[FrameBurst-1])
-		require.NotZero(t, at[FrameBurst])
+		require.Zero(t, at[frameBurst-1])
+		require.NotZero(t, at[frameBurst])
 		last := at[len(at)-1]
 		require.InDelta(t, 0.1, last.Seconds(), 0.01, "1,000 frames at 10,000 a second")
 	})

@@ -32,7 +32,7 @@ var errDone = errors.New("done")
 //
 // The error may wrap:
 //   - netif.ErrNoInterface or netif.ErrAmbiguous, if no interface or more than one matches;
-//   - daemon.ErrMissingCapability;
+//   - a missing capability;
 //   - daemon.ErrRunning, if another process on this host announces the address;
 //   - netif.ErrForeign, if another program has bound the address and the options do not allow that;
 //   - ErrConflict.

@@ -18,7 +18,7 @@ func TestConflicts(t *testing.T) {
 			beside := member(3)
 			beside.Ineligible = map[string][]string{new(netif.ForeignError).Error(): {vip4}}
 			f.join(member(1, vip4), member(2, vip4), beside)
-			f.Claimed = []Claimed{{Addr: ip(vip4)}}
+			f.Claimed = []claimedAddress{{Addr: ip(vip4)}}
 			for _, h := range hosts {
 				f.Claimed[0].Answers = append(f.Claimed[0].Answers, announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, h}})
 			}
@@ -28,13 +28,13 @@ func TestConflicts(t *testing.T) {
 		"the owner":          {answeredBy(2), OK, vip4},
 		"no member":          {answeredBy(2, 9), Problem, "MAC 02:00:00:00:00:09 also answers for " + vip4},
 		"a member's program": {answeredBy(3), Problem, "another program on h3"},
-		"too many":           {func(f *Facts) { f.Claimed = []Claimed{{Addr: ip(vip4), Err: errNoTime}} }, Skipped, "consul-vip probe"},
+		"too many":           {func(f *Facts) { f.Claimed = []claimedAddress{{Addr: ip(vip4), Err: errNoTime}} }, Skipped, "consul-vip probe"},
 	})
 }
 
 func TestConflictsNamesEachReason(t *testing.T) {
 	f := healthy()
-	f.Claimed = []Claimed{{Addr: ip(vip4), Err: errOnOwner}, {Addr: ip(vip6), Err: errIPv6}}
+	f.Claimed = []claimedAddress{{Addr: ip(vip4), Err: errOnOwner}, {Addr: ip(vip6), Err: errIPv6}}
 	assert.Equal(t, []Finding{
 		{Status: Skipped, Found: "cannot tell who answers for " + vip4 + ": " + errOnOwner.Error()},
 		{Status: Skipped, Found: "cannot tell who answers for " + vip6 + ": " + errIPv6.Error()},
@@ -44,7 +44,7 @@ func TestConflictsNamesEachReason(t *testing.T) {
 func TestOnlyDirectAnswersCount(t *testing.T) {
 	owner := announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}, Direct: true}
 	bySwitch := announcer.Answer{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 9}}
-	assert.Equal(t, Claimed{Addr: ip(vip4), Answers: []announcer.Answer{owner}}, claimedBy(ip(vip4), []announcer.Answer{bySwitch, owner}, nil))
+	assert.Equal(t, claimedAddress{Addr: ip(vip4), Answers: []announcer.Answer{owner}}, claimedBy(ip(vip4), []announcer.Answer{bySwitch, owner}, nil))
 	assert.Equal(t, errNoAnswer, claimedBy(ip(vip4), []announcer.Answer{bySwitch}, nil).Err)
 	assert.Equal(t, errNoTime, claimedBy(ip(vip4), nil, errNoTime).Err)
 }

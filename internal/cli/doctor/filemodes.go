@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// Exposed is a path of the configuration that any local user can replace.
-type Exposed struct {
+// exposedPath is a path of the configuration that any local user can replace.
+type exposedPath struct {
 	Path     string
 	Writable string // the file or directory that allows it
 }
@@ -53,14 +53,14 @@ func runningFiles() (paths []string) {
 }
 
 // readExposed returns those of the files and directories of a configuration that any user can replace.
-func readExposed(paths []string) (exposed []Exposed) {
+func readExposed(paths []string) (exposed []exposedPath) {
 	for _, path := range withEntries(paths) {
 		path, _ = filepath.Abs(path)
 		dir, _ := filepath.EvalSymlinks(filepath.Dir(path))
 		target, _ := filepath.EvalSymlinks(path)
 		for _, way := range []string{target, filepath.Join(dir, filepath.Base(path)), path} {
 			if writable := writableOn(way); writable != "" {
-				exposed = append(exposed, Exposed{path, writable})
+				exposed = append(exposed, exposedPath{path, writable})
 				break
 			}
 		}

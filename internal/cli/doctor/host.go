@@ -83,7 +83,7 @@ func interfaces(f *Facts) (findings []Finding) {
 func unplaced(f *Facts) Finding {
 	_, runs := f.member()
 	starts := runs || len(f.Links) > 0 // an agent without any interface may refuse to
-	missing := filter(f.Unplaced, func(u Unplaced) bool { return !u.Elsewhere || !starts })
+	missing := filter(f.Unplaced, func(u unplacedAddress) bool { return !u.Elsewhere || !starts })
 	switch {
 	case len(missing) == 0:
 		return Finding{Status: OK, Found: "only other members have the subnet of " + list(f.Unplaced)}
@@ -109,7 +109,7 @@ func unplaced(f *Facts) Finding {
 	}
 }
 
-func linkFaults(l Link) (findings []Finding) {
+func linkFaults(l hostLink) (findings []Finding) {
 	const macLength = 6
 	if len(l.MAC) != macLength {
 		return []Finding{{

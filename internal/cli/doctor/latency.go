@@ -11,14 +11,14 @@ import (
 
 // latency finds the links whose witnesses are all too slow. Members count only where no gateway or named witness answers.
 func latency(f *Facts) (findings []Finding) {
-	for rest := filter(f.Pings, func(p Pinged) bool { return p.Count.Sent > 0 }); len(rest) > 0; {
+	for rest := filter(f.Pings, func(p pingedWitness) bool { return p.Count.Sent > 0 }); len(rest) > 0; {
 		wire := rest[0].wire
-		witnesses := filter(rest, func(p Pinged) bool { return p.wire == wire })
-		rest = filter(rest, func(p Pinged) bool { return p.wire != wire })
-		if gateways := filter(witnesses, func(p Pinged) bool { return p.gateway }); len(gateways) > 0 {
+		witnesses := filter(rest, func(p pingedWitness) bool { return p.wire == wire })
+		rest = filter(rest, func(p pingedWitness) bool { return p.wire != wire })
+		if gateways := filter(witnesses, func(p pingedWitness) bool { return p.gateway }); len(gateways) > 0 {
 			witnesses = gateways
 		}
-		fastest := slices.MinFunc(witnesses, func(a, b Pinged) int { return cmp.Compare(a.RoundTrip, b.RoundTrip) })
+		fastest := slices.MinFunc(witnesses, func(a, b pingedWitness) int { return cmp.Compare(a.RoundTrip, b.RoundTrip) })
 		if fastest.RoundTrip < announcer.MaxRoundTrip {
 			findings = append(findings, ok("%s answers within %s", fastest.Name, announcer.MaxRoundTrip)...)
 			continue

@@ -9,16 +9,16 @@ import (
 	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
-// Nomad is what the Nomad client of this host found at its start, in its order.
-type Nomad struct {
-	Addrs []NomadAddr
+// nomadClient is what the Nomad client of this host found at its start, in its order.
+type nomadClient struct {
+	Addrs []nomadAddress
 
 	api  nomad.API
 	node string // its ID; empty if this host has no client
 }
 
-// NomadAddr is an address that Nomad gives to the ports of a host network.
-type NomadAddr struct {
+// nomadAddress is an address that Nomad gives to the ports of a host network.
+type nomadAddress struct {
 	Addr            netip.Addr
 	Device, Network string
 }
@@ -36,9 +36,9 @@ func nomadAddresses(f *Facts) []Finding {
 		return skipped("this host's addresses are unknown")
 	}
 	floating := f.floatingSet()
-	floats := func(a NomadAddr) bool { return floating[a.Addr] }
-	defaults := filter(f.Nomad.Addrs, func(a NomadAddr) bool { return a.Network == "default" })
-	own, taken := filter(defaults, func(a NomadAddr) bool { return !floats(a) }), filter(defaults, floats)
+	floats := func(a nomadAddress) bool { return floating[a.Addr] }
+	defaults := filter(f.Nomad.Addrs, func(a nomadAddress) bool { return a.Network == "default" })
+	own, taken := filter(defaults, func(a nomadAddress) bool { return !floats(a) }), filter(defaults, floats)
 	switch {
 	case len(own) > 0 && len(listedFirst(f.Links, own[0])) > 0:
 		return []Finding{nomadFirst(f, own[0], len(taken) > 0)}
@@ -70,8 +70,8 @@ func operate(f *Facts, command string) string {
 }
 
 // listedFirst returns the floating addresses that Linux always lists before the first of the host's own.
-func listedFirst(links []Link, first NomadAddr) []netip.Addr {
-	i := slices.IndexFunc(links, func(l Link) bool { return l.Name == first.Device })
+func listedFirst(links []hostLink, first nomadAddress) []netip.Addr {
+	i := slices.IndexFunc(links, func(l hostLink) bool { return l.Name == first.Device })
 	if i < 0 || first.Addr.Is4() {
 		return nil
 	}
@@ -81,7 +81,7 @@ func listedFirst(links []Link, first NomadAddr) []netip.Addr {
 }
 
 // nomadFirst describes a host on which a floating address comes first whenever Nomad starts on its owner.
-func nomadFirst(f *Facts, own NomadAddr, happened bool) Finding {
+func nomadFirst(f *Facts, own nomadAddress, happened bool) Finding {
 	addrs := list(listedFirst(f.Links, own))
 	finding := Finding{
 		Status: Problem, Found: fmt.Sprintf("if Nomad starts while this host has %s, it takes that for the host's first address", addrs),
@@ -94,7 +94,7 @@ func nomadFirst(f *Facts, own NomadAddr, happened bool) Finding {
 	}
 	floating := f.floatingSet()
 	for _, a := range f.Nomad.Addrs {
-		shared := func(b NomadAddr) bool { return b.Network == a.Network && floating[b.Addr] }
+		shared := func(b nomadAddress) bool { return b.Network == a.Network && floating[b.Addr] }
 		if a.Network != "default" && a.Addr == own.Addr && !slices.ContainsFunc(f.Nomad.Addrs, shared) {
 			finding.Status, finding.Cost = Warning, "ports without a host_network get the floating address"
 			finding.Fix, finding.Where = fmt.Sprintf("host_network = %q", a.Network), "the ports of the jobs"

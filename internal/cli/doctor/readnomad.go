@@ -16,7 +16,7 @@ const nomadTimeout = 5 * time.Second
 
 // readNomad reads the Nomad client of the host that has these addresses, at NOMAD_ADDR or else at Nomad's port.
 // The result has no address if nothing listens there, or only a server.
-func readNomad(ctx context.Context, own []netip.Addr) (*Nomad, error) {
+func readNomad(ctx context.Context, own []netip.Addr) (*nomadClient, error) {
 	ctx, cancel := context.WithTimeout(ctx, nomadTimeout)
 	defer cancel()
 	apis, err := nomad.Find(own)
@@ -28,10 +28,10 @@ func readNomad(ctx context.Context, own []netip.Addr) (*Nomad, error) {
 			return found, err
 		}
 	}
-	return new(Nomad), nil
+	return new(nomadClient), nil
 }
 
-func readNomadAt(ctx context.Context, api nomad.API, own []netip.Addr) (*Nomad, error) {
+func readNomadAt(ctx context.Context, api nomad.API, own []netip.Addr) (*nomadClient, error) {
 	var self struct {
 		Member struct{ Addr netip.Addr }
 		Stats  struct{ Client map[string]string }
@@ -43,7 +43,7 @@ func readNomadAt(ctx context.Context, api nomad.API, own []netip.Addr) (*Nomad, 
 	id := self.Stats.Client["node_id"]
 	switch server := self.Member.Addr; {
 	case id == "" && (server.IsLoopback() || slices.Contains(own, server)):
-		return new(Nomad), nil
+		return new(nomadClient), nil
 	case id == "":
 		return nil, elsewhere
 	}
@@ -61,13 +61,13 @@ func readNomadAt(ctx context.Context, api nomad.API, own []netip.Addr) (*Nomad, 
 	if err := api.Get(ctx, "/v1/node/"+url.PathEscape(id), &node); err != nil {
 		return nil, err
 	}
-	found := &Nomad{api: api, node: id}
+	found := &nomadClient{api: api, node: id}
 	for _, network := range node.NodeResources.NodeNetworks {
 		for _, a := range network.Addresses {
-			found.Addrs = append(found.Addrs, NomadAddr{a.Address, network.Device, a.Alias})
+			found.Addrs = append(found.Addrs, nomadAddress{a.Address, network.Device, a.Alias})
 		}
 	}
-	if !slices.ContainsFunc(found.Addrs, func(a NomadAddr) bool { return a.Addr.IsLoopback() || slices.Contains(own, a.Addr) }) {
+	if !slices.ContainsFunc(found.Addrs, func(a nomadAddress) bool { return a.Addr.IsLoopback() || slices.Contains(own, a.Addr) }) {
 		return nil, elsewhere
 	}
 	return found, nil

@@ -18,8 +18,8 @@ const (
 	servicesTimeout = 3 * time.Second
 )
 
-// Unserved is a service that accepts connections at an address of this host's own, but not at its floating address.
-type Unserved struct {
+// unservedPort is a service that accepts connections at an address of this host's own, but not at its floating address.
+type unservedPort struct {
 	Service       string
 	Own, Floating netip.AddrPort
 }
@@ -81,7 +81,7 @@ func (f *Facts) servicesOf(v config.VIP) (services []string) {
 
 // tryService returns nothing if an instance accepts a connection at the floating address. One that accepts none anywhere
 // does not count: it uses UDP, or is down.
-func tryService(ctx context.Context, client *consul.Client, service string, floating netip.Addr, own []netip.Addr) (unserved []Unserved) {
+func tryService(ctx context.Context, client *consul.Client, service string, floating netip.Addr, own []netip.Addr) (unserved []unservedPort) {
 	instances, _ := client.ServiceInstances(ctx, service) // the checks "acl" and "checks" report a failure
 	for _, instance := range filter(instances, func(i consul.ServiceInstance) bool { return i.Port != 0 }) {
 		at := func(addr netip.Addr) netip.AddrPort { return netip.AddrPortFrom(addr, uint16(instance.Port)) }
@@ -89,7 +89,7 @@ func tryService(ctx context.Context, client *consul.Client, service string, floa
 			return nil
 		}
 		if i := slices.IndexFunc(own, func(addr netip.Addr) bool { return accepts(ctx, at(addr)) }); i >= 0 {
-			unserved = append(unserved, Unserved{service, at(own[i]), at(floating)})
+			unserved = append(unserved, unservedPort{service, at(own[i]), at(floating)})
 		}
 	}
 	return unserved

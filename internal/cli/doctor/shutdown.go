@@ -16,8 +16,8 @@ const stopArguments = " stop -if-shutting-down"
 // stopProgram finds the program of each command in what systemctl shows.
 var stopProgram = regexp.MustCompile(`(?m)^ExecStop=\{ path=(\S+)`)
 
-// Shutdown is how systemd stops Consul on this host.
-type Shutdown struct {
+// consulShutdown is how systemd stops Consul on this host.
+type consulShutdown struct {
 	Unit     string // Consul's
 	ExecStop string // the commands that systemd has loaded, in their order
 	Program  string // the file of this program
@@ -64,7 +64,7 @@ func (f *Facts) readShutdown(ctx context.Context) {
 	shown := command.Run(ctx, []string{"systemctl", "show", unit, "--property=ExecStop,LoadState"}, nil).Output
 	program, err := os.Executable()
 	if err == nil && assignments(shown)["LoadState"] == "loaded" {
-		f.Shutdown = &Shutdown{Unit: unit, ExecStop: shown, Program: program}
+		f.Shutdown = &consulShutdown{Unit: unit, ExecStop: shown, Program: program}
 	}
 }
 

@@ -17,7 +17,7 @@ func TestShutdown(t *testing.T) {
 	shipped, err := os.ReadFile("../../../examples/consul-shutdown.conf")
 	require.NoError(t, err)
 	runs := func(unit, commands string) func(*Facts) {
-		return func(f *Facts) { f.Shutdown = &Shutdown{unit, commands, "/usr/local/bin/consul-vip"} }
+		return func(f *Facts) { f.Shutdown = &consulShutdown{unit, commands, "/usr/local/bin/consul-vip"} }
 	}
 	expect(t, "shutdown", map[string]situation{
 		"loaded":       {runs("consul.service", stop), OK, ""},

@@ -19,12 +19,12 @@ const (
 )
 
 // ipv4 returns the value that applies to an interface: the greater of its own and that of "all".
-func (s Sysctls) ipv4(ifname, key string) int {
+func (s sysctlValues) ipv4(ifname, key string) int {
 	return max(s[sysctlName("ipv4", "all", key)], s[sysctlName("ipv4", ifname, key)])
 }
 
 // reset returns the command that makes an interface's setting 0.
-func (s Sysctls) reset(ifname string, keys ...string) string {
+func (s sysctlValues) reset(ifname string, keys ...string) string {
 	args := []string{"sysctl", "-w"}
 	for _, key := range keys {
 		for _, name := range []string{sysctlName("ipv4", "all", key), sysctlName("ipv4", ifname, key)} {
@@ -76,7 +76,7 @@ func sysctls(f *Facts) (findings []Finding) {
 	return orOK(findings, "arp_ignore, promote_secondaries, disable_ipv6 and optmem_max suit the addresses")
 }
 
-func arpIgnore(s Sysctls, l Link) []Finding {
+func arpIgnore(s sysctlValues, l hostLink) []Finding {
 	const sameSubnet, always = 2, 8
 	value := s.ipv4(l.Name, "arp_ignore")
 	ignored := slices.ContainsFunc(l.VIPs, func(v config.VIP) bool {
@@ -92,7 +92,7 @@ func arpIgnore(s Sysctls, l Link) []Finding {
 }
 
 // secondaries finds floating addresses that share a subnet in which the host has no address of its own.
-func secondaries(s Sysctls, l Link) []Finding {
+func secondaries(s sysctlValues, l hostLink) []Finding {
 	if s.ipv4(l.Name, "promote_secondaries") != 0 {
 		return nil
 	}
@@ -111,7 +111,7 @@ func secondaries(s Sysctls, l Link) []Finding {
 	return nil
 }
 
-func ipv6Sysctls(s Sysctls, l Link) []Finding {
+func ipv6Sysctls(s sysctlValues, l hostLink) []Finding {
 	addrs, disable := l.floating(netip.Addr.Is6), sysctlName("ipv6", l.Name, "disable_ipv6")
 	if len(addrs) > 0 && s[disable] != 0 {
 		return []Finding{{

@@ -42,7 +42,7 @@ func warn(log hclog.Logger, f *Facts, logged map[string]bool) {
 		if c.warning == "" || logged[c.name] {
 			continue
 		}
-		for _, finding := range filter(c.run(f), Finding.Wrong) {
+		for _, finding := range filter(c.run(f), Finding.wrong) {
 			logged[c.name] = true
 			fields := append(finding.fields, "found", finding.Found, "cost", finding.Cost, "fix", finding.Fix)
 			if finding.Where != "" {

@@ -33,7 +33,7 @@ func Follow(ctx context.Context, w Watcher, prefix string, known []Journal) iter
 			var keys *kv.State
 			var err error
 			if len(f.held) > 0 {
-				clock.Sleep(ctx, LongestMove)
+				clock.Sleep(ctx, longestMove)
 				keys, err = w.List(ctx, kv.NewKeys(prefix)) // the successor may have given the lock up
 			} else {
 				index, err = w.AwaitValues(ctx, Folder(prefix), index)

@@ -59,7 +59,7 @@ func unlockedFor(keys *kv.State, name string) (longest time.Duration) {
 	return longest
 }
 
-// note adds to b each lock that has been free for LongestMove, once. It returns how long it is until the next one is due, or 0.
+// note adds to b each lock that has been free for longestMove, once. It returns how long it is until the next one is due, or 0.
 func (ls *lapses) note(b *batch, now time.Time) (added bool, next time.Duration) {
 	for _, name := range slices.SortedFunc(maps.Keys(ls.free), func(x, y string) int {
 		return cmp.Or(ls.free[x].since.Compare(ls.free[y].since), cmp.Compare(x, y))
@@ -69,7 +69,7 @@ func (ls *lapses) note(b *batch, now time.Time) (added bool, next time.Duration)
 		if l.noted || err != nil {
 			continue
 		}
-		if wait := LongestMove - now.Sub(l.since); wait > 0 {
+		if wait := longestMove - now.Sub(l.since); wait > 0 {
 			return added, wait
 		}
 		like := likeness{kind: lapsed, cause: cause.Unknown, detail: detailLapsed, unlocked: l.unlocked}

@@ -103,7 +103,7 @@ func TestLocalSocketFails(t *testing.T) {
 		"turned off":                      {"", nil, ""},
 		"the default without a directory": {config.DefaultSocket, fs.ErrPermission, "info"},
 		"another without a directory":     {"/run/vips/h1.sock", fs.ErrPermission, "warn"},
-		"in use":                          {config.DefaultSocket, ErrInUse, "warn"},
+		"in use":                          {config.DefaultSocket, errInUse, "warn"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log bytes.Buffer

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrInUse means that another process listens at the path.
-var ErrInUse = errors.New("another process listens there")
+// errInUse means that another process listens at the path.
+var errInUse = errors.New("another process listens there")
 
 // ownerOnly is the mode of the socket.
 const ownerOnly fs.FileMode = 0o600
@@ -24,7 +24,7 @@ const ownerOnly fs.FileMode = 0o600
 const dialTimeout = time.Second
 
 // ListenSocket listens at a socket that only this user and root can connect to, and replaces a stale one. It
-// creates a missing directory. Close removes the socket. The error wraps [ErrInUse] if another process listens there.
+// creates a missing directory. Close removes the socket. The error wraps [errInUse] if another process listens there.
 func ListenSocket(ctx context.Context, path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func removeStale(ctx context.Context, path string) error {
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		return fmt.Errorf("%s: %w", path, ErrInUse)
+		return fmt.Errorf("%s: %w", path, errInUse)
 	case errors.Is(err, unix.ECONNREFUSED):
 		return os.Remove(path)
 	}

@@ -172,7 +172,7 @@ func TestListenRefuses(t *testing.T) {
 
 	serveAt(t, path, source{status: example()})
 	_, err := ListenSocket(t.Context(), path)
-	require.ErrorIs(t, err, ErrInUse)
+	require.ErrorIs(t, err, errInUse)
 	_, err = Get(t.Context(), path)
 	require.NoError(t, err, "the first one goes on")
 
@@ -217,7 +217,7 @@ func TestListenAtOnce(t *testing.T) {
 		if err := <-results; err == nil {
 			got++
 		} else {
-			assert.ErrorIs(t, err, ErrInUse)
+			assert.ErrorIs(t, err, errInUse)
 		}
 	}
 	require.Equal(t, 1, got)

@@ -30,7 +30,7 @@ func TestLacking(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := lacking(test.effective, both)
-			require.ErrorIs(t, err, ErrMissingCapability)
+			require.ErrorIs(t, err, errMissingCapability)
 			for _, capability := range test.named {
 				assert.ErrorContains(t, err, capability)
 			}
