@@ -18,11 +18,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/system/daemon"
 )
 
-type announceCommand struct{ stderr io.Writer }
-
-func (*announceCommand) Synopsis() string { return "Announce an address without Consul" }
-
-func (c *announceCommand) Help() string {
+func announceHelp() string {
 	return help("announce -ip=ADDRESS[/LENGTH] [options]", `
   Binds an address and announces it until SIGTERM or SIGINT, without Consul: by
   gratuitous ARP, or for IPv6 by unsolicited neighbor advertisements. Then it
@@ -42,7 +38,7 @@ func (c *announceCommand) Help() string {
   -unmanaged-ip.
 
   Exit codes: 0 stopped, all announcements sent, or -watch=quit and another
-  machine has the address, 1 failure, 2 usage, 5 another machine has the address.`, c.flags(nil).FlagSet)
+  machine has the address, 1 failure, 2 usage, 5 another machine has the address.`, newAnnounceFlags(nil).FlagSet)
 }
 
 // announceFlags are the flags of the command, before they are checked.
@@ -55,7 +51,7 @@ type announceFlags struct {
 	count                                      int
 }
 
-func (c *announceCommand) flags(out io.Writer) *announceFlags {
+func newAnnounceFlags(out io.Writer) *announceFlags {
 	f := &announceFlags{FlagSet: flagSet("announce", out), interval: seconds(10 * time.Second)}
 	f.StringVar(&f.ip, "ip", "", "the `address` to announce, with an optional prefix length (default: /32 or /128)")
 	f.StringVar(&f.iface, "interface", "", "`interface` to announce on (default: the one whose subnet contains the address)")
@@ -80,8 +76,8 @@ func (c *announceCommand) flags(out io.Writer) *announceFlags {
 	return f
 }
 
-func (c *announceCommand) Run(args []string) int {
-	f := c.flags(c.stderr)
+func (c *console) runAnnounce(args []string) int {
+	f := newAnnounceFlags(c.stderr)
 	if err := parse(f.FlagSet, args); err != nil {
 		return exitCode(err)
 	}

@@ -14,7 +14,7 @@ import (
 
 // announceOptions are the options of a command line.
 func announceOptions(args ...string) (announce.Options, error) {
-	f := (&announceCommand{}).flags(&bytes.Buffer{})
+	f := newAnnounceFlags(&bytes.Buffer{})
 	if err := parse(f.FlagSet, args); err != nil {
 		return announce.Options{}, err
 	}

@@ -81,8 +81,7 @@ func TestRun(t *testing.T) {
 
 // TestCommandLine is the table of what the program does before a command runs.
 func TestCommandLine(t *testing.T) {
-	table := commands(nil, nil, nil)
-	program, move, version := overview(table)+"\n", table["move"].Help()+"\n", versionLine()+"\n"
+	program, move, version := overview()+"\n", commands["move"].help()+"\n", versionLine()+"\n"
 	unknown := func(name string) string {
 		return `consul-vip: there is no command "` + name + `"; see consul-vip --help` + "\n"
 	}

@@ -18,8 +18,6 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-type doctorCommand struct{ stdout, stderr io.Writer }
-
 type doctorFlags struct {
 	*flag.FlagSet
 	files  paths
@@ -27,9 +25,7 @@ type doctorFlags struct {
 	consul consul.Flags
 }
 
-func (*doctorCommand) Synopsis() string { return "Check this host and Consul against the requirements" }
-
-func (c *doctorCommand) Help() string {
+func doctorHelp() string {
 	return help("doctor [-config=FILE|DIR ...] [-json] [options]", `
   Checks what the agent requires of this host and of Consul, and what floating
   addresses do to Consul and Nomad on this host. For each requirement it prints
@@ -81,10 +77,10 @@ func (c *doctorCommand) Help() string {
       it until a member has bound it.
 
   Exit codes: 0 no problem (there may be warnings), 1 a problem, 2 usage,
-  3 invalid configuration.`, c.flags(nil).FlagSet)
+  3 invalid configuration.`, newDoctorFlags(nil).FlagSet)
 }
 
-func (*doctorCommand) flags(out io.Writer) *doctorFlags {
+func newDoctorFlags(out io.Writer) *doctorFlags {
 	f := &doctorFlags{FlagSet: flagSet("doctor", out)}
 	f.Var(&f.files, "config", "configuration `file`, or a directory with *.hcl files; may be repeated")
 	f.BoolVar(&f.json, "json", false, "print JSON")
@@ -92,8 +88,8 @@ func (*doctorCommand) flags(out io.Writer) *doctorFlags {
 	return f
 }
 
-func (c *doctorCommand) Run(args []string) int {
-	f := c.flags(c.stderr)
+func (c *console) runDoctor(args []string) int {
+	f := newDoctorFlags(c.stderr)
 	if err := parse(f.FlagSet, args); err != nil {
 		return exitCode(err)
 	}

@@ -36,7 +36,7 @@ func TestFlagsAmongArguments(t *testing.T) {
 
 // Each command must reject the flag as a flag, not as one argument too many.
 func TestEveryCommandReadsFlagsAfterArguments(t *testing.T) {
-	for name := range commands(nil, nil, nil) {
+	for name := range commands {
 		var stderr strings.Builder
 		assert.Equal(t, exitUsage, run([]string{name, "argument", "-unknown"}, io.Discard, &stderr), name)
 		assert.Contains(t, stderr.String(), "flag provided but not defined: -unknown", name)

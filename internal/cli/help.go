@@ -29,12 +29,12 @@ var commandGroups = []struct {
 }
 
 // overview returns the help text of the program, which lists its commands.
-func overview(commands map[string]command) string {
+func overview() string {
 	text := introduction
 	for _, group := range commandGroups {
 		text += "\n" + group.title + ":\n"
 		for _, name := range group.names {
-			text += fmt.Sprintf("    %-11s %s\n", name, commands[name].Synopsis())
+			text += fmt.Sprintf("    %-11s %s\n", name, commands[name].synopsis)
 		}
 	}
 	return text + "\nFor the options of a command, run \"consul-vip help COMMAND\"."

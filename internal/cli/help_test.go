@@ -9,10 +9,9 @@ import (
 )
 
 func TestOverview(t *testing.T) {
-	table := commands(nil, nil, nil)
-	text := overview(table)
+	text := overview()
 	assert.Regexp(t, `(?s)^consul-vip [^\n]+\.\n\n    echo .*\nSet up:\n.*\nLook:\n.*\nOperate:\n.*\nOther:\n`, text)
-	for name := range table {
+	for name := range commands {
 		assert.Equal(t, 1, strings.Count(text, "\n    "+name+" "), "lines for %s", name)
 	}
 	assert.NotRegexp(t, `.{81}`, text, "a line that a terminal would break")
@@ -25,14 +24,13 @@ func TestHelpListsConsulsFlagsApart(t *testing.T) {
 		}
 		return names
 	}
-	table := commands(nil, nil, nil)
 	for name, want := range map[string]struct{ own, connection []string }{
 		"move":    {[]string{"json", "pin", "prefix", "timeout", "to"}, consulFlags()},
 		"agent":   {[]string{"config"}, consulFlags()},
 		"import":  {own: []string{"config-id", "strict"}},
 		"version": {},
 	} {
-		own, connection, _ := strings.Cut(table[name].Help(), "\nConnection to Consul:\n")
+		own, connection, _ := strings.Cut(commands[name].help(), "\nConnection to Consul:\n")
 		assert.Equal(t, want.own, flagsIn(own), name)
 		assert.Equal(t, want.connection, flagsIn(connection), name)
 	}

@@ -48,11 +48,11 @@ func TestImport(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			var stdout, stderr bytes.Buffer
-			c := importCommand{stdin: strings.NewReader(sample), stdout: &stdout, stderr: &stderr}
+			c := console{stdin: strings.NewReader(sample), stdout: &stdout, stderr: &stderr}
 			if name == "help" { // the cli package handles it
 				assert.Equal(t, test.code, run(append([]string{"import"}, test.args...), &stdout, &stderr))
 			} else {
-				assert.Equal(t, test.code, c.Run(test.args))
+				assert.Equal(t, test.code, c.runImport(test.args))
 			}
 			assert.Contains(t, stdout.String(), test.stdout)
 			assert.Contains(t, stderr.String(), test.stderr)

@@ -54,7 +54,7 @@ func TestJobAsksNomadForItsVersion(t *testing.T) {
 
 // The packages contain no guide.
 func TestJobHelpNamesNoGuide(t *testing.T) {
-	assert.NotContains(t, new(jobCommand).Help(), "docs/")
+	assert.NotContains(t, jobHelp(), "docs/")
 }
 
 func TestJob(t *testing.T) {
@@ -161,7 +161,7 @@ func TestJob(t *testing.T) {
 			args = append(args, dir)
 		}
 		var stdout, stderr strings.Builder
-		assert.Equal(t, test.code, (&jobCommand{nil, &stdout, &stderr, dir + "/none"}).Run(args), "%v: %s", test, &stderr)
+		assert.Equal(t, test.code, (&console{stdout: &stdout, stderr: &stderr, packaged: dir + "/none"}).runJob(args), "%v: %s", test, &stderr)
 		assert.Contains(t, stdout.String()+stderr.String(), test.says, test)
 		assert.Equal(t, test.code == exitOK, stdout.Len() > 0, "%v: whether a job is printed", test)
 	}
@@ -179,8 +179,8 @@ func TestJobAcceptsWhatWorksWithoutAWarning(t *testing.T) {
 		{"hook \"tell\" {\non = [\"acquired\"]\ncommand = [\"curl\", \"example.com/a\"]\n}", "-env=CONSUL_HTTP_ADDR=unix:///run/consul.sock"},
 	} {
 		var stdout, stderr strings.Builder
-		c := &jobCommand{stdin: strings.NewReader("vip \"10.77.0.1\" {}\n" + test.block), stdout: &stdout, stderr: &stderr}
-		assert.Equal(t, exitOK, c.Run(strings.Fields("- -nomad-version=1.10 "+test.args)), test)
+		c := &console{stdin: strings.NewReader("vip \"10.77.0.1\" {}\n" + test.block), stdout: &stdout, stderr: &stderr}
+		assert.Equal(t, exitOK, c.runJob(strings.Fields("- -nomad-version=1.10 "+test.args)), test)
 		assert.Empty(t, stderr.String(), test)
 		assert.Contains(t, stdout.String(), "\nvip \"10.77.0.1\" {}\n")
 	}

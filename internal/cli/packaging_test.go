@@ -2,7 +2,6 @@ package cli
 
 import (
 	"flag"
-	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -96,9 +95,8 @@ func described(t *testing.T) (list []usage.Command) {
 			t.Setenv(name, "")
 		}
 	}
-	table := commands(io.Discard, io.Discard, io.Discard)
-	for _, name := range slices.Sorted(maps.Keys(table)) {
-		described, err := usage.Read(name, table[name].Synopsis(), table[name].Help())
+	for _, name := range slices.Sorted(maps.Keys(commands)) {
+		described, err := usage.Read(name, commands[name].synopsis, commands[name].help())
 		require.NoError(t, err)
 		list = append(list, described)
 	}

@@ -7,16 +7,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/cli/policy"
 )
 
-type policyCommand struct {
-	stdin          io.Reader
-	stdout, stderr io.Writer
-	packaged       string // the directory to read if there is nothing else
-}
-
-func (*policyCommand) Synopsis() string { return "Print the ACL policy that a host's agent needs" }
-
-func (c *policyCommand) Help() string {
-	fs, _ := c.flags(nil)
+func policyHelp() string {
+	fs, _ := newPolicyFlags(nil)
 	return help("policy -node=NAME [options] [FILE|DIR ...]", `
   Prints the policy for Consul's ACLs that an agent with this configuration needs
   on one node. It takes the configuration as job does, and contacts nothing.
@@ -41,22 +33,22 @@ type policyOptions struct {
 	node string
 }
 
-func (*policyCommand) flags(out io.Writer) (*flag.FlagSet, *policyOptions) {
+func newPolicyFlags(out io.Writer) (*flag.FlagSet, *policyOptions) {
 	fs, o := flagSet("policy", out), new(policyOptions)
 	o.register(fs)
 	fs.StringVar(&o.node, "node", "", "the host's `name` in consul members, also if the configuration has a node_name")
 	return fs, o
 }
 
-func (c *policyCommand) Run(args []string) int {
-	fs, o := c.flags(c.stderr)
+func (c *console) runPolicy(args []string) int {
+	fs, o := newPolicyFlags(c.stderr)
 	if err := parse(fs, args); err != nil {
 		return exitCode(err)
 	}
-	return report(c.stderr, c.print(fs, o))
+	return report(c.stderr, c.printPolicy(fs, o))
 }
 
-func (c *policyCommand) print(fs *flag.FlagSet, o *policyOptions) error {
+func (c *console) printPolicy(fs *flag.FlagSet, o *policyOptions) error {
 	if o.node == "" {
 		return usageError(`policy needs -node, with the host's name in "consul members"`)
 	}

@@ -11,7 +11,7 @@ import (
 // printPolicy runs the command with a text as its standard input.
 func printPolicy(t *testing.T, stdin string, args ...string) (code int, stdout, stderr string) {
 	var out, errs strings.Builder
-	code = (&policyCommand{strings.NewReader(stdin), &out, &errs, t.TempDir() + "/none"}).Run(args)
+	code = (&console{stdin: strings.NewReader(stdin), stdout: &out, stderr: &errs, packaged: t.TempDir() + "/none"}).runPolicy(args)
 	return code, out.String(), errs.String()
 }
 

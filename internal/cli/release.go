@@ -10,12 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-type releaseCommand struct{ stdout, stderr io.Writer }
-
-func (*releaseCommand) Synopsis() string { return "Request that the owner of an address release it" }
-
-func (c *releaseCommand) Help() string {
-	f, _ := c.flags(nil)
+func releaseHelp() string {
+	f, _ := newReleaseFlags(nil)
 	return help("release ADDRESS [-hold] [options]", `
   Requests that the owner of an address release it, once, and waits until it has.
   The owner transfers the address to the highest-ranked other node. If no other
@@ -50,13 +46,13 @@ func (c *releaseCommand) Help() string {
   -hold stays.`, f.FlagSet)
 }
 
-func (c *releaseCommand) flags(out io.Writer) (*operatorFlags, *bool) {
+func newReleaseFlags(out io.Writer) (*operatorFlags, *bool) {
 	f := newOperatorFlags("release", out).withJSON()
 	return f, f.Bool("hold", false, "keep the address without an owner until \"consul-vip unpin\"")
 }
 
-func (c *releaseCommand) Run(args []string) int {
-	f, hold := c.flags(c.stderr)
+func (c *console) runRelease(args []string) int {
+	f, hold := newReleaseFlags(c.stderr)
 	return f.onAddress(args, func(ctx context.Context, o *operator.Operator, vip string) error {
 		if *hold {
 			return c.withhold(ctx, f, o, vip)
@@ -74,7 +70,7 @@ func (c *releaseCommand) Run(args []string) int {
 }
 
 // withhold is "release -hold".
-func (c *releaseCommand) withhold(ctx context.Context, f *operatorFlags, o *operator.Operator, vip string) error {
+func (c *console) withhold(ctx context.Context, f *operatorFlags, o *operator.Operator, vip string) error {
 	undo := f.hint("unpin", vip)
 	out, err := o.Withhold(ctx, vip)
 	switch {

@@ -14,8 +14,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// local prints the status of this host's agent.
-func (c *statusCommand) local(f *statusFlags) error {
+// localStatus prints the status of this host's agent.
+func (c *console) localStatus(f *statusFlags) error {
 	ctx, stop := untilStopSignal()
 	defer stop()
 	ctx, cancel := withTimeout(ctx, f.timeout)

@@ -13,16 +13,8 @@ import (
 // packagedConfig is the directory that the systemd unit names.
 const packagedConfig = "/etc/consul-vip"
 
-type validateCommand struct {
-	stdin          io.Reader
-	stdout, stderr io.Writer
-	packaged       string // the directory to read if there is nothing else
-}
-
-func (*validateCommand) Synopsis() string { return "Check configuration files" }
-
-func (c *validateCommand) Help() string {
-	fs, _ := c.flags(nil)
+func validateHelp() string {
+	fs, _ := newValidateFlags(nil)
 	return help("validate [FILE|DIR ...]", `
   Checks the files together with the CONSUL_VIP_... environment variables,
   as the agent does when it starts, and prints every problem with its position.
@@ -34,14 +26,14 @@ func (c *validateCommand) Help() string {
   Exit codes: 0 valid, 2 usage, 3 at least one problem.`, fs)
 }
 
-func (*validateCommand) flags(out io.Writer) (*flag.FlagSet, *paths) {
+func newValidateFlags(out io.Writer) (*flag.FlagSet, *paths) {
 	fs, files := flagSet("validate", out), new(paths)
 	fs.Var(files, "config", "a `file` or directory, as for the agent; the same as an argument")
 	return fs, files
 }
 
-func (c *validateCommand) Run(args []string) int {
-	fs, flagged := c.flags(c.stderr)
+func (c *console) runValidate(args []string) int {
+	fs, flagged := newValidateFlags(c.stderr)
 	if err := parse(fs, args); err != nil {
 		return exitCode(err)
 	}

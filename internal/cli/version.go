@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"io"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -11,13 +10,9 @@ import (
 // linkedVersion is main.version, which packagers set with the linker.
 var linkedVersion string
 
-type versionCommand struct{ stdout, stderr io.Writer }
+func versionHelp() string { return help("version", "\n  Prints the version.", nil) }
 
-func (*versionCommand) Synopsis() string { return "Print the version" }
-
-func (*versionCommand) Help() string { return help("version", "\n  Prints the version.", nil) }
-
-func (c *versionCommand) Run(args []string) int {
+func (c *console) runVersion(args []string) int {
 	if err := parse(flagSet("version", c.stderr), args); err != nil {
 		return exitCode(err)
 	}
