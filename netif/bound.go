@@ -4,21 +4,13 @@ import (
 	"net/netip"
 )
 
-// A Binding is an address on one interface of this host.
-type Binding struct {
-	Index     int    // of the interface
-	Interface string // its name
-	Prefix    netip.Prefix
-	Tag       Tag // 0 or an unknown tag if another program has bound it
-}
-
-// Bound returns where this host has addr: nowhere, on one interface or on several.
-func (h *Host) Bound(addr netip.Addr) (found []Binding, err error) {
+// Bound returns the indexes of the interfaces on which this host has addr, whichever program has bound it.
+func (h *Host) Bound(addr netip.Addr) (ifindexes []int, err error) {
 	addresses, err := h.bindingsOf(addr)
 	for _, a := range addresses {
-		found = append(found, Binding{a.index, h.nameOf(a.index), a.prefix, a.tag})
+		ifindexes = append(ifindexes, a.index)
 	}
-	return found, err
+	return ifindexes, err
 }
 
 // Remove removes addr from an interface, whichever program has bound it. It returns nil if

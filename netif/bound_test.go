@@ -11,6 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// entry is how the kernel has an address.
+type entry struct {
+	index  int
+	prefix netip.Prefix
+	tag    Tag
+}
+
+func entriesOf(t *testing.T, h *Host, addr netip.Addr) (entries []entry) {
+	t.Helper()
+	found, err := h.bindingsOf(addr)
+	require.NoError(t, err)
+	for _, a := range found {
+		entries = append(entries, entry{a.index, a.prefix, a.tag})
+	}
+	return entries
+}
+
 func TestBoundAndRemove(t *testing.T) {
 	for _, p := range []netip.Prefix{prefix("10.77.0.100/24"), prefix("fd00::100/64")} {
 		t.Run(p.String(), func(t *testing.T) {
@@ -28,12 +45,14 @@ func TestBoundAndRemove(t *testing.T) {
 			operatorAdds(t, "eth1", other.String())
 			found, err = h.Bound(addr)
 			require.NoError(t, err)
-			require.ElementsMatch(t, []Binding{{eth0, "eth0", p, 0}, {eth1, "eth1", other, 0}}, found)
+			require.ElementsMatch(t, []int{eth0, eth1}, found)
+			require.ElementsMatch(t, []entry{{eth0, p, 0}, {eth1, other, 0}}, entriesOf(t, h, addr))
 
 			require.NoError(t, h.Remove(eth0, addr))
 			found, err = h.Bound(addr)
 			require.NoError(t, err)
-			require.Equal(t, []Binding{{eth1, "eth1", other, 0}}, found)
+			require.Equal(t, []int{eth1}, found)
+			require.Equal(t, []entry{{eth1, other, 0}}, entriesOf(t, h, addr))
 		})
 	}
 }
@@ -53,7 +72,8 @@ func TestTags(t *testing.T) {
 		require.NoError(t, err)
 		found, err := others.Bound(p.Addr())
 		require.NoError(t, err)
-		require.Equal(t, []Binding{{eth0, "eth0", p, by.tag}}, found)
+		require.Equal(t, []int{eth0}, found)
+		require.Equal(t, []entry{{eth0, p, by.tag}}, entriesOf(t, others, p.Addr()))
 
 		_, err = others.Bind(eth0, p, time.Minute)
 		require.ErrorIs(t, err, ErrForeign)

@@ -50,6 +50,11 @@ func (h *Host) Foreign(addr netip.Addr) error {
 	if err != nil {
 		return err
 	}
+	return h.foreignAmong(found)
+}
+
+// foreignAmong returns the *ForeignError for the first address without our tag, or nil.
+func (h *Host) foreignAmong(found []address) error {
 	for _, f := range found {
 		if f.tag != h.tag {
 			return h.foreign(f)

@@ -16,15 +16,11 @@ func (h *Host) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {
 	if err != nil {
 		return nil, err
 	}
-	var leftovers []address
-	for _, f := range found {
-		if !slices.ContainsFunc(addrs, func(addr netip.Addr) bool { return h.matches(f, addr) }) {
-			continue
-		}
-		if f.tag != h.tag {
-			return nil, h.foreign(f)
-		}
-		leftovers = append(leftovers, f)
+	leftovers := slices.DeleteFunc(found, func(f address) bool {
+		return !slices.ContainsFunc(addrs, func(addr netip.Addr) bool { return h.matches(f, addr) })
+	})
+	if err := h.foreignAmong(leftovers); err != nil {
+		return nil, err
 	}
 	var cleared []netip.Prefix
 	for _, l := range leftovers {
@@ -41,10 +37,8 @@ func (h *Host) Clear(addrs []netip.Addr) ([]netip.Prefix, error) {
 // then replaces. Otherwise the flags make the kernel refuse an existing address.
 func (h *Host) prepareBind(ifindex int, p netip.Prefix, found []address) (flags int, err error) {
 	found = slices.DeleteFunc(slices.Clone(found), func(f address) bool { return !f.visibleOn(ifindex) })
-	for _, f := range found {
-		if f.tag != h.tag {
-			return 0, h.foreign(f)
-		}
+	if err := h.foreignAmong(found); err != nil {
+		return 0, err
 	}
 	flags = unix.NLM_F_CREATE | unix.NLM_F_EXCL
 	for _, f := range found {

@@ -30,7 +30,8 @@ func TestLinkLocalAddressBelongsToOneLink(t *testing.T) {
 	require.NotEqual(t, gateway.Addr(), identity(t, h, eth0).LinkLocal, "it is not the host's own")
 	found, err := h.Bound(on("eth0"))
 	require.NoError(t, err)
-	require.Equal(t, []Binding{{eth0, "eth0", gateway, AgentTag}}, found)
+	require.Equal(t, []int{eth0}, found)
+	require.Equal(t, []entry{{eth0, gateway, AgentTag}}, entriesOf(t, h, on("eth0")))
 
 	cleared, err := newHost(t).Clear([]netip.Addr{on("eth0")})
 	require.NoError(t, err)

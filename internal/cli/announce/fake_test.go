@@ -91,13 +91,13 @@ func (h *fakeHost) Unbind() error {
 }
 
 // Bound is where another program has bound the address.
-func (h *fakeHost) Bound(netip.Addr) ([]netif.Binding, error) {
+func (h *fakeHost) Bound(netip.Addr) ([]int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.foreign == "" {
 		return nil, nil
 	}
-	return []netif.Binding{{Index: 7, Interface: h.foreign}}, nil
+	return []int{7}, nil
 }
 
 func (h *fakeHost) Remove(int, netip.Addr) error {

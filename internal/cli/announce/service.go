@@ -32,7 +32,7 @@ const (
 // host manages this host's addresses. kernel implements it.
 type host interface {
 	Bind(ifindex int, p netip.Prefix, lifetime time.Duration) (bound, error)
-	Bound(addr netip.Addr) ([]netif.Binding, error)
+	Bound(addr netip.Addr) (ifindexes []int, err error)
 	Remove(ifindex int, addr netip.Addr) error
 	Identity(ifindex int) (netif.Identity, error)
 }
@@ -368,8 +368,7 @@ const (
 func (s *service) extend() (missing string, err error) {
 	if s.address == nil {
 		found, err := s.host.Bound(s.addr)
-		here := slices.ContainsFunc(found, func(b netif.Binding) bool { return b.Index == s.ifi.Index })
-		if err != nil || here {
+		if err != nil || slices.Contains(found, s.ifi.Index) {
 			return "", err
 		}
 		s.notOurs.Store(false)

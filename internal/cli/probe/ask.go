@@ -120,7 +120,7 @@ func (a *Asker) ask(ctx context.Context, f *Found, index int, w *announcer.Wire)
 		return err
 	}
 	perLink := f.Addr.Is6() && f.Addr.IsLinkLocalUnicast() // on another interface it is another address
-	f.Here = slices.ContainsFunc(bound, func(b netif.Binding) bool { return b.Index == index || !perLink })
+	f.Here = slices.ContainsFunc(bound, func(on int) bool { return on == index || !perLink })
 	// Read the neighbor entry first, because the answers may change it.
 	f.Neighbor, err = a.host.Neighbor(index, f.Addr)
 	if err != nil {
