@@ -29,6 +29,13 @@ func checkConfig() HostCheckConfig {
 		Host: peerHost, Source: source, Interval: checkInterval, Misses: checkMisses,
 		Fallback:  func() Fallback { return Fallback{Addr: vip, Source: source} },
 		Witnesses: func() Witnesses { return Witnesses{Gateway: gatewayHost} },
+		Relaxed:   func() bool { return false },
+		Others:    func() []*Wire { return nil },
+		Missed:    new(atomic.Int64),
+		AllMissed: new(atomic.Uint64),
+		Halfway:   func() {},
+		Silent:    func(time.Time) {},
+		Needed:    func(time.Duration) bool { return true },
 	}
 }
 
