@@ -70,7 +70,7 @@ func (t Texts) Collect(env map[string]string, paths ...string) (*Config, []File,
 	return cfg, files, nil
 }
 
-// LoadConsul returns the consul block that environ alone gives, for a program that only
+// LoadConsul returns the consul block that environ alone gives, for a command that only
 // talks to Consul. Other variables are not looked at. Any error is an *Error.
 func LoadConsul(environ []string) (Consul, error) {
 	c := newChecker(newEnvironment(environ, nil), nil, false)

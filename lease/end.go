@@ -38,8 +38,6 @@ type End struct {
 	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Result].Reason with SteppedDown,
 	// and the cause of the context with Stopped.
 	Reason error
-	// Clean: the function left nothing behind that may still use the lock.
-	Clean bool
 	// Outage, with LockLost or SessionLost, says that Consul has recently failed to answer. In [Held.Ended] it also says that
 	// Consul has shown no other holder. With [Lock].Failover, a holder that has not bound the address does not count.
 	Outage bool

@@ -282,7 +282,7 @@ func TestUncleanReleaseOnRequest(t *testing.T) {
 		served, ended := b.holdUntil(Result{Unclean: true})
 		<-served
 		b.consul.Put(pinKey, kv.Nobody, "")
-		require.False(t, (<-ended).Clean)
+		require.Equal(t, Released, (<-ended).Kind)
 		assert.Empty(t, b.consul.Get(lockKey).Session)
 		assert.Equal(t, kv.RecordHeld, b.record().State)
 	})
