@@ -39,6 +39,7 @@ nav:
       - Placement: reference/placement.md
       - Hooks: reference/hooks.md
       - Network: reference/network.md
+      - Untested versions: reference/versions.md
       - Metrics: reference/metrics.md
       - Log lines: reference/logs.md
       - Benchmarks: reference/benchmarks.md
@@ -49,6 +50,10 @@ nav:
       - Longest times without an owner: internals/bounds.md
       - Faults that last: internals/lasting-faults.md
       - Rare cases: internals/rare-cases.md
+      - Rare cases in the network: internals/rare-network.md
+      - Rare cases in Consul: internals/rare-consul.md
+      - Rare cases of placement: internals/rare-placement.md
+      - Rare cases of stops and restarts: internals/rare-restarts.md
       - Formats: internals/formats.md
       - Testing: internals/testing.md
       - Benchmark method: internals/benchmark-method.md
