@@ -33,7 +33,7 @@ func TestRoutedAddress(t *testing.T) {
 
 	s.NoError(os.Remove(broken(owner)))
 	s.Await(s.Store.MemberWith(owner, s.VIP, 100))
-	s.CLI.Succeed(owner, "move", s.VIP.String(), "-to="+owner.Name, "-pin=false")
+	s.CLI.Succeed(owner, "move", s.VIP.String(), "-to="+owner.Name)
 	s.OwnerHeard()
 	s.NoError(s.Cluster.Of(s.Servers[1]).Kill()) // the owner's death then ends the quorum
 	standsIn(s, failsOver(s, "the power loss", owner, s.Faults.PowerOff))

@@ -160,7 +160,7 @@ func (s *site) ownerIs(role string) *scene.System {
 func (r *recipe) movesTo(h *lab.Host) *scene.System {
 	r.T.Helper()
 	b := r.systemOf(h)
-	r.Await(r.prints(b, fmt.Sprintf("consul-vip move %s -pin=false -to=%s", r.VIP, h.Name), ""))
+	r.Await(r.prints(b, fmt.Sprintf("consul-vip move %s -to=%s", r.VIP, h.Name), ""))
 	r.Await(r.OwnedBy(h))
 	return b
 }

@@ -89,7 +89,7 @@ func TestCrashLoopGetsNoAddressBack(t *testing.T) {
 			s.noLongGap(began, pages)
 			s.Equal([]string{steady.Name}, hostsOf(pages), "the hosts that answered")
 
-			s.CLI.Succeed(steady, "move", s.VIP.String(), "-to="+preferred.Name, "-pin=false")
+			s.CLI.Succeed(steady, "move", s.VIP.String(), "-to="+preferred.Name)
 			s.Await(served(s.Scene, preferred))
 		})
 	}
