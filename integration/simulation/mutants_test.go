@@ -115,7 +115,7 @@ var takeoverMutations = []mutation{
 	{
 		"any probe is a release",
 		"announcer/handover.go",
-		"return p.nonce == n && (n != Nonce{} || p.mac == string(owner))", "return true",
+		"return n != Nonce{} && p.nonce == n && time.Since(at) <= maxAge", "return time.Since(at) <= min(maxAge, maxFrameAge)",
 		"two hosts answer", "",
 	},
 	{
