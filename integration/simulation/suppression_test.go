@@ -183,3 +183,28 @@ func twoKeepersMeet(t *testing.T, maxARPRate int, takeover time.Duration) {
 		})
 	})
 }
+
+// The holder binds on its side of a partition, and loses the address in an outage of Consul. The switch has learned its MAC,
+// and answers the keeper's probes in its name when the partition heals.
+func TestSwitchAnswersForARivalThatHasLetGo(t *testing.T) {
+	for name, index := range map[string]int{"the keeper has the smaller MAC": 0, "the keeper has the greater MAC": 1} {
+		t.Run(name, func(t *testing.T) {
+			inVariants(t, 1, func(t *testing.T, seed uint64) {
+				s := newScript(t, seed, shippedKeep(), 2)
+				s.behind(answersProbes)
+				s.perform(func() {
+					keeper, holder := s.hosts[index], s.hosts[1-index]
+					s.moveTo(keeper)
+					defer cutOff(keeper)()
+					heal := s.splitOff(keeper.kernel)
+					assert.True(t, eventually(2*time.Minute, func() bool { return s.has(holder) }), "the holder has not bound the address")
+					defer cutOff(holder)()
+					assert.True(t, eventually(time.Minute, func() bool { return !s.has(holder) }), "the holder has no witness, and keeps the address")
+					heal()
+					time.Sleep(20 * sec)
+					assert.True(t, s.owner() == keeper, "the keeper has yielded to the switch")
+				})
+			})
+		})
+	}
+}

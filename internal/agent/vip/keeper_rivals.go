@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -17,12 +18,15 @@ const (
 	rivalInterval = time.Second
 	// rivalYields is the time in which the keeper with the greater MAC has probed, heard an answer and unbound.
 	rivalYields = rivalInterval * 3 / 2
+	// seriesGap is the pause that ends a series of claims.
+	seriesGap = rivalInterval + rivalYields
 )
 
 // rivals are the other members that serve a kept address, because they took over during a network partition. It is safe for
 // concurrent use.
 type rivals struct {
 	silent []kv.Before // previous owners that may keep, and are no members any more
+	met    latest.Wake // set by a claim that has to be confirmed
 
 	mu          sync.Mutex       // guards all following fields
 	first, last time.Time        // of the current series of claims
@@ -32,30 +36,38 @@ type rivals struct {
 // outlasts reports whether the keeper with the MAC own continues in spite of a claim. Of two keepers, the one with the greater MAC
 // yields at once. If the claims go on for rivalYields, their sender probably has the lock, so the keeper with the smaller MAC
 // yields too.
-func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *kv.State) bool {
-	known := peer.MemberWith(keys, claim.MAC) != "" || mayKeep(r.silent, claim.MAC)
-	if !known || bytes.Compare(own, claim.MAC) > 0 {
+//
+// A keeper that probes never yields to the first claim. A switch may have sent it, in the name of a host that has let go.
+func (r *rivals) outlasts(own net.HardwareAddr, claim announcer.Claim, keys *kv.State, probes bool) bool {
+	if peer.MemberWith(keys, claim.MAC) == "" && !mayKeep(r.silent, claim.MAC) {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if claim.Received.Sub(r.last) > rivalInterval+rivalYields {
+	begins := claim.Received.Sub(r.last) > seriesGap
+	r.last, r.claimant = claim.Received, claim.MAC
+	if begins {
 		r.first = claim.Received
 	}
-	r.last, r.claimant = claim.Received, claim.MAC
-	return r.last.Sub(r.first) < rivalYields
+	if begins && probes {
+		r.met.Set()
+		return true
+	}
+	return bytes.Compare(own, claim.MAC) <= 0 && r.last.Sub(r.first) < rivalYields
 }
 
-// withClaimant adds the sender of a recent claim to the hosts that the keeper asks. If that sender holds the lock, the keeper
-// must yield. But that takes a series of claims, and the holder's announcements alone are too far apart.
-func (r *rivals) withClaimant(hosts []announcer.Host) []announcer.Host {
+// toAsk returns the hosts that the keeper asks at their MACs, and whether it also broadcasts a probe. After a claim it asks the
+// sender instead of everybody, so that only that host can continue the series.
+func (r *rivals) toAsk(silent []announcer.Host) (hosts []announcer.Host, broadcast bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	listed := slices.ContainsFunc(hosts, func(h announcer.Host) bool { return h.Has(r.claimant) })
-	if listed || time.Since(r.last) > rivalInterval+rivalYields {
-		return hosts
+	if time.Since(r.last) > seriesGap {
+		return silent, true
 	}
-	return append(hosts, announcer.Host{MACs: []net.HardwareAddr{r.claimant}})
+	if !slices.ContainsFunc(silent, func(h announcer.Host) bool { return h.Has(r.claimant) }) {
+		silent = append(silent, announcer.Host{MACs: []net.HardwareAddr{r.claimant}})
+	}
+	return silent, false
 }
 
 // lastHeard returns when a rival was last heard, given the time of another host's last probe.
