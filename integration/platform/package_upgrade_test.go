@@ -63,39 +63,49 @@ func TestPackageLeavesTheUnitAsItWas(t *testing.T) {
 func TestPackageOverARelease(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
-	scene.Tries(t, func(t *testing.T) { installsOverARelease(t, deb, nil) })
+	scene.Tries(t, func(t *testing.T) { installsOverARelease(t, installed{format: deb}) })
 }
 
-// TestPackageOverAReleaseWithDropIns does the same on hosts that have a drop-in of the examples, and with the rpm, which
-// brings one.
+// TestPackageOverAReleaseWithDropIns does the same with a pin, on hosts that have a drop-in of the examples, and with the rpm,
+// which brings one.
 func TestPackageOverAReleaseWithDropIns(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
-	for name, tt := range map[string]struct {
-		format  packageFormat
-		dropIns map[string]string
-	}{
-		"see-processes.conf": {deb, map[string]string{"see-processes.conf": releasedSeeProcesses(t)}},
-		withoutSandbox:       {deb, map[string]string{withoutSandbox: scene.Example(t, withoutSandbox)}},
-		"the rpm":            {rpm, nil},
+	const selinux = "10-selinux.conf"
+	for name, tt := range map[string]installed{
+		"see-processes.conf": {format: deb, dropIn: releasedSeeProcesses(t), signals: true},
+		withoutSandbox:       {format: deb, dropIn: scene.Example(t, withoutSandbox), signals: true},
+		selinux:              {format: deb, dropIn: scene.Example(t, selinux)},
+		"the rpm":            {format: rpm},
 	} {
-		scene.RunTries(t, name, func(t *testing.T) { installsOverARelease(t, tt.format, tt.dropIns) })
+		tt.name, tt.pinned = name, true
+		scene.RunTries(t, name, func(t *testing.T) { installsOverARelease(t, tt) })
 	}
 }
 
-// installsOverARelease takes the texts of the operator's drop-ins by their names. Each lets the agent signal root's processes.
-func installsOverARelease(t *testing.T, f packageFormat, dropIns map[string]string) {
+// installed is how an operator runs the last release.
+type installed struct {
+	format       packageFormat
+	name, dropIn string // the drop-in's text is empty if there is none
+	signals      bool   // the drop-in lets the agent signal root's processes, and the address needs that
+	pinned       bool
+}
+
+func installsOverARelease(t *testing.T, i installed) {
+	f := i.format
 	packages := f.oldAndNew(t)
 	s := scene.New(t)
 	b1, b2 := bootDebian(s, s.Servers[0], packages), bootDebian(s, s.Servers[1], packages)
 	for _, b := range []*scene.System{b1, b2} {
 		f.install(b, "/old")
 		hcl := s.HCL(scene.ByDefault)
-		if dropIns != nil {
-			writeDropIns(b, dropIns)
+		if i.dropIn != "" {
+			writeDropIns(b, map[string]string{i.name: i.dropIn})
 			b.Does("systemctl", "daemon-reload")
+		}
+		if i.signals {
 			c := scene.ByDefault
-			c.VIP = `require = ["journal", "signal"]` + "\n" + `when_none_fit = "release"` // so the address needs the drop-in
+			c.VIP = `require = ["journal", "signal"]` + "\n" + `when_none_fit = "release"`
 			hcl = s.HCL(c) + "check \"journal\" {\nprocess = \"systemd-journald\"\n}\n" +
 				"check \"signal\" {\ncommand = [\"sh\", \"-c\", \"kill -0 1\"]\n}\n"
 		}
@@ -105,18 +115,33 @@ func installsOverARelease(t *testing.T, f packageFormat, dropIns map[string]stri
 		runs(b, releases.Last().Version)
 		s.Await(s.OwnedBy(b1.Host))
 	}
+	if i.pinned {
+		b1.Does("/usr/bin/consul-vip", "move", s.VIP.String(), "-pin", "-to="+b1.Host.Name, "-prefix="+s.Name)
+	}
 	s.RestartClient()
 	s.Await(s.OwnedBy(b1.Host))
 	session, events := s.Store.Session(), s.Addresses.Monitor(b1.Host)
 	b1.Adopts(func() { f.upgrades(b1) }, b1.Logs("address adopted"))
 	f.upgrades(b2)
-	if dropIns != nil {
+	if i.signals {
 		s.Await(checksAre(b1, map[string]bool{"journal": true, "signal": true}))
 	}
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))
 	s.Traffic.Seen(b1.Host)
 	s.Traffic.NoLongGap()
+	if i.pinned {
+		pinHolds(s, func() { b1.Does("systemctl", "stop", scene.Unit) })
+	}
+}
+
+// pinHolds requires that no standby takes the address after its owner's agent was stopped.
+func pinHolds(s *scene.Scene, stopOwner func()) {
+	s.T.Helper()
+	stopOwner()
+	s.AwaitWithin(2*scene.Soon, s.Addresses.Unbound())
+	s.Pass(scene.Calm)
+	s.Holds(s.Addresses.Unbound())
 }
 
 // editedPriority is set in the file that the package installs and the operator edits.
