@@ -87,7 +87,7 @@ func (ns nuisances) addresses(cfg *config.Config) (vips []config.VIP) {
 	like := config.VIP{
 		Interface: ifname, Priority: config.DefaultPriority, OnConflict: config.ConflictContend, OnLoss: config.LossContend,
 		Takeover: config.TakeoverProbe, DeadMan: max(3*sec, cfg.Consul.CheckTTL+2*sec), Announce: config.Announce{Interval: 10 * sec, Jitter: sec},
-		HostCheck: config.HostCheck{Interval: sec},
+		OnOutage: config.OutageRelease, HostCheck: config.HostCheck{Interval: sec},
 	}
 	if ns.has(strangersTag) {
 		v := like

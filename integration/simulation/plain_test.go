@@ -18,7 +18,7 @@ func plainConfig(addrs int) config.Config {
 		addr := newOwnAddrs(byte(50 + i)).v4
 		cfg.VIPs = append(cfg.VIPs, config.VIP{
 			Prefix: netip.PrefixFrom(addr, addr.BitLen()), Interface: ifname, Priority: config.DefaultPriority,
-			OnConflict: config.ConflictExit, OnLoss: config.LossExit, Takeover: config.TakeoverProbe,
+			OnConflict: config.ConflictExit, OnLoss: config.LossExit, OnOutage: config.OutageRelease, Takeover: config.TakeoverProbe,
 			DeadMan: 5 * sec, Announce: config.Announce{Interval: 10 * sec, Jitter: sec},
 			HostCheck: quickHostCheck,
 		})
