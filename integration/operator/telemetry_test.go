@@ -94,12 +94,13 @@ func TestHealthAndStatus(t *testing.T) {
 		Cluster json.RawMessage
 		Local   scene.LocalStatus
 	}
+	session := s.Store.Session() // of which the listener shows only the beginning
 	// The command reads Consul, but the instance shows what its watch has seen so far.
 	s.Await(scene.Expect("the instance to show what status prints", func() error {
 		code, body := s.HTTP.Ask(h1, "/v1/status")
 		s.Equal(http.StatusOK, code)
 		s.NoError(json.Unmarshal([]byte(body), &shown))
-		printed := s.CLI.Succeed(h1, "status", "-json")
+		printed := strings.ReplaceAll(s.CLI.Succeed(h1, "status", "-json"), session, session[:8])
 		var want, got any
 		s.NoError(json.Unmarshal([]byte(printed), &want))
 		s.NoError(json.Unmarshal(shown.Cluster, &got))

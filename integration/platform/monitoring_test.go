@@ -44,7 +44,7 @@ func TestMonitoringGuide(t *testing.T) {
 	advice := regexp.MustCompile(`Set up at least.*`).FindString(scene.ReadFile(t, "../../docs", monitoringGuide))
 	r.Await(p.says(`group(ALERTS{cluster=%q, alertstate="firing", alertname=~"`+
 		strings.Join(regexp.MustCompile(`ConsulVIP\w+`).FindAllString(advice, -1), "|")+`"})`, map[string]string{"": "1"}))
-	r.Await(r.prints(first, "consul-vip status", "held"))
+	r.Await(r.prints(first, "! consul-vip status", `(?s) held .*h\d, h\d, h\d are not fit`))
 	_, err := r.shell(first, commands)
-	r.ErrorContains(err, "returned error: 503")
+	r.ErrorContains(err, "the owner fails a check")
 }

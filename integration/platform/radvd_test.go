@@ -16,7 +16,7 @@ func TestRadvd(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
 	s := scene.NewWith(t, scene.OwnLab(t, lab.ClusterConfig{Hosts: 2, ClientAgents: true, ConsulNetwork: true}), scene.EveryAddress, netip.MustParseAddr("fe80::1"))
-	r := &recipe{Scene: s, page: openPage(t, "reference/network.md")}
+	r := &recipe{Scene: s, page: openPage(t, "reference/network.md#Link-local addresses")}
 	remote := netip.MustParseAddr("fd99::1")
 	s.NoError(s.Client.SetSysctl("net/ipv6/conf/eth0/accept_ra", "2"))
 	routes := s.Launch(s.Client, "ip monitor", lab.Command{Args: []string{"ip", "-6", "monitor", "route"}})
