@@ -9,7 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
-const notUTF8 = "The text here is not UTF-8; it may be Latin-1 or Windows-1252. Save the file as UTF-8."
+const notUTF8 = "The text here is not UTF-8; it may be Latin-1, Windows-1252, or UTF-16 without a byte order mark. Save the file as UTF-8."
 
 // scanner measures a text without keeping its tokens. It tells code from comments and strings as
 // the library's lexer does (hclsyntax/scan_tokens.rl), and leaves all other checks to the library.
@@ -128,6 +128,8 @@ func (s *scanner) next() {
 func (s *scanner) punctuation(c byte) {
 	s.at++
 	switch top := s.top(); c {
+	case 0:
+		s.fail(notUTF8, s.at-1)
 	case '"':
 		s.push(frame{kind: quoted, start: s.at})
 	case '{':
@@ -303,6 +305,8 @@ func (s *scanner) json() {
 	for s.more() {
 		c := s.text[s.at]
 		switch {
+		case c == 0:
+			s.fail(notUTF8, s.at)
 		case c <= ' ':
 			s.at++
 			continue

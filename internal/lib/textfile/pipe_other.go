@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// readable lets programs on other systems import package config.
+// readable does not wait on a system without named pipes in its file system.
 func readable(*os.File, time.Duration) bool { return true }
