@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
 var trialOfPeer = FilterCheck{Addr: vip, Owner: peerHost, Source: source, Pause: 500 * time.Millisecond}
@@ -159,4 +161,20 @@ func TestTryAddress(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An agent that has just started on this host pings the gateway too, and its answers reach every socket.
+func TestTimePingsBesideAnAgent(t *testing.T) {
+	const slow = 1300 * time.Millisecond
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		s.pings.holdBack(countedPings, slow)
+		s.after(10*countPause, func() {
+			answer := frame.Ping{Source: gatewayAddr, Destination: source, Reply: true}
+			s.pings.in <- Inbound{From: gatewayMAC, Payload: answer.Encode(5), Received: time.Now()}
+		})
+		count, roundTrip, err := s.wire.TimePings(t.Context(), source, Host{Addr: gatewayAddr})
+		require.NoError(t, err)
+		require.Equal(t, slow, roundTrip)
+		require.False(t, count.TooFew())
+	})
 }
