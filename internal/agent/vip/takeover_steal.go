@@ -38,15 +38,18 @@ func (t *takeover) proveByMiss(ctx context.Context, keepers []announcer.Host) bo
 }
 
 // anyAnswers asks keepers for a sign of life, and reports whether one answers promptly or cannot be asked. Otherwise it leaves them
-// at least as long as a proof would, so that a late answer breaks the silence before the bind.
+// at least as long as a proof would, so that a late answer breaks the silence before the bind. As in a proof, a keeper's pause
+// counts from the first request, because the cap spreads the requests over a second.
 func (t *takeover) anyAnswers(ctx context.Context, keepers []announcer.Host) bool {
+	var pauseEnd time.Time
 	for _, h := range keepers {
+		pauseEnd = time.Now().Add(ToleratedPause(t.vip.Config()))
 		if t.hostAnswers(ctx, h) {
 			return true
 		}
 	}
 	if len(keepers) > 0 {
-		clock.Sleep(ctx, announcer.UnmeasuredSilence+ToleratedPause(t.vip.Config()))
+		clock.Sleep(ctx, max(time.Until(pauseEnd), 0)+announcer.UnmeasuredSilence)
 	}
 	return false
 }
