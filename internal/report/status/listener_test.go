@@ -1,12 +1,15 @@
 package status
 
 import (
+	"context"
 	"io"
 	"net"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -42,6 +45,8 @@ func TestTheOldestConnectionMakesRoom(t *testing.T) {
 		accept := func(at time.Duration, closed ...bool) net.Conn {
 			conn, err := l.Accept()
 			require.NoError(t, err)
+			go func() { _, _ = conn.Read(make([]byte, 1)) }() // as the server does
+			t.Cleanup(func() { _ = conn.Close() })
 			assert.Equal(t, at, time.Since(began))
 			synctest.Wait()
 			assert.Equal(t, closed, c.closed())
@@ -57,5 +62,69 @@ func TestTheOldestConnectionMakesRoom(t *testing.T) {
 		_, err := l.Accept()
 		assert.ErrorIs(t, err, net.ErrClosed)
 		assert.Equal(t, []bool{true, true, false, false, true}, c.closed())
+	})
+}
+
+// An agent that is short of CPU may get to a request late. That must not cost the client its grace.
+func TestGraceBeginsWhenTheServerReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, began := newLimitedListener(&crowd{}, limits{connections: 1, grace: time.Second}), time.Now()
+		first, err := l.Accept()
+		require.NoError(t, err)
+		time.AfterFunc(time.Minute, func() { _, _ = first.Read(make([]byte, 1)) })
+		_, err = l.Accept()
+		require.NoError(t, err)
+		assert.Equal(t, time.Minute+time.Second, time.Since(began))
+	})
+}
+
+// queue is a listener whose clients are in a channel.
+type queue struct {
+	net.Listener
+	servers chan net.Conn
+}
+
+func (q queue) Accept() (net.Conn, error) {
+	if conn, ok := <-q.servers; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (q queue) Close() error { close(q.servers); return nil }
+
+func (q queue) dial() net.Conn {
+	client, server := net.Pipe()
+	q.servers <- server
+	return client
+}
+
+// slowlyReady is an agent that needs longer than the grace to say that it is ready.
+type slowlyReady struct{ Source }
+
+func (slowlyReady) Ready(context.Context) error {
+	time.Sleep(2 * httpLimits.grace)
+	return nil
+}
+
+func TestAHealthCheckMakesNoRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := queue{servers: make(chan net.Conn, 2*httpLimits.connections)}
+		go func() {
+			_ = serve(t.Context(), q, Handler(slowlyReady{}, nil, nil, nil), httpLimits, hclog.NewNullLogger())
+		}()
+		client := http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+			check := q.dial()
+			for range cap(q.servers) - 1 {
+				q.dial()
+			}
+			return check, nil
+		}}}
+		answer, err := client.Get("http://agent/readyz")
+		require.NoError(t, err)
+		require.NoError(t, answer.Body.Close())
+		assert.Equal(t, http.StatusOK, answer.StatusCode)
+		assert.True(t, answer.Close, "or health checks could keep all connections for ever")
+		time.Sleep(time.Minute)
 	})
 }
