@@ -15,6 +15,7 @@ func (w *waiter) holdAdopted(lock *Lock) *holdLoop {
 	w.remember(l)
 	h := w.newHold(from.keys, from.session, unlessRestored(from.keys.State, l.Record, l.Index), lock)
 	h.key.written.index, h.held.Inherited = l.Index, true
+	h.held.Busy = from.keys.Busy(w.name, w.process.Node())
 	h.held.known.Set(from.keys.proved)
 	if continues(l, lock) {
 		h.held.Continued, h.held.silent.began = true, l.Index
