@@ -44,12 +44,29 @@ type states struct {
 	mu    sync.Mutex // guards all following fields
 	list  []HostState
 	times []time.Time
+	early []HostState // these only say that a living host is overdue, or is so no more; they are not in list
+	last  HostState
 }
 
 func (s *states) add(h HostState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.list, s.times = append(s.list, h), append(s.times, time.Now())
+	if !h.Dead && !s.last.Dead && h.Overdue != s.last.Overdue {
+		s.early = append(s.early, h)
+	} else {
+		s.list, s.times = append(s.list, h), append(s.times, time.Now())
+	}
+	s.last = h
+}
+
+// overdue returns what the early reports have said.
+func (s *states) overdue() (said []bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, h := range s.early {
+		said = append(said, h.Overdue)
+	}
+	return said
 }
 
 func (s *states) forget() {
@@ -93,6 +110,23 @@ func (s *scene) check(t *testing.T, c HostCheckConfig) (told *states, stop func(
 func intervals(n int) {
 	time.Sleep(time.Duration(n)*checkInterval + checkInterval/5)
 	synctest.Wait()
+}
+
+func TestAHostIsOverdueAfterAQuarterOfItsMisses(t *testing.T) {
+	inPingScene(t, func(t *testing.T, s pingScene) {
+		const misses = 32
+		told, stop := s.watch(t, func(c *HostCheckConfig) { c.Misses, c.Witnesses = misses, checkConfig().Witnesses })
+		defer stop()
+		s.peer.die(true)
+		intervals(misses/4 - 1)
+		require.Empty(t, told.overdue())
+		intervals(3)
+		require.Equal(t, []bool{true}, told.overdue())
+		s.peer.die(false)
+		intervals(2)
+		require.Equal(t, []bool{true, false}, told.overdue())
+		require.Empty(t, told.all(), "the verdicts")
+	})
 }
 
 func TestCheckHost(t *testing.T) {

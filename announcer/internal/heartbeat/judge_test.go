@@ -45,8 +45,9 @@ func TestALivingHostIsNeverDead(t *testing.T) {
 			w.busy, w.lostRounds, w.witnessTrip = false, w.misses, d.upTo(interval/2)
 			w.roundTrip = w.witnessTrip + interval/2
 		},
-		"firewall": func(_ draw, w *world) { w.firewall, w.lostRounds = since(onset), DecidingMisses-1 },
-		"refused":  func(d draw, w *world) { w.refused = d.span(time.Second) },
+		"firewall":                func(_ draw, w *world) { w.firewall, w.lostRounds = since(onset), DecidingMisses-1 },
+		"firewall of a slow host": func(d draw, w *world) { w.firewall, w.roundTrip = since(onset), d.upTo(maxAnswer) },
+		"refused":                 func(d draw, w *world) { w.refused = d.span(time.Second) },
 		"refused and lost": func(_ draw, w *world) {
 			w.refused, w.lostRounds = span{from: onset, until: onset + time.Second}, w.misses-1
 		},
@@ -112,4 +113,12 @@ func TestHeardForMonths(t *testing.T) {
 	j.Heard(date(instant))
 	j.Ended()
 	require.True(t, j.State().Established())
+}
+
+// A check that bears a longer pause must not leave a new owner unwatched for longer.
+func TestAHostCanBeDeadAfterEightAnswers(t *testing.T) {
+	for misses, needed := range map[int]int{3: 3, 8: 8, 32: 8, 100: 8} {
+		require.False(t, State{Misses: misses, Heard: needed - 1}.Established(), "with %d misses", misses)
+		require.True(t, State{Misses: misses, Heard: needed}.Established(), "with %d misses", misses)
+	}
 }
