@@ -23,10 +23,10 @@ func (e *Elector) inGroup(keys *kv.State, s LocalState) (fit bool, p groupPlace,
 	if len(group) == 0 || group[0] == e {
 		return fit, groupUndecided, ""
 	}
-	switch first := group[0].otherOwner.Load(); {
-	case group[0].address.LocalState().serves():
+	switch first, lead := group[0].otherOwner.Load(), group[0].address.LocalState(); {
+	case lead.serves():
 		return fit, groupHere, ""
-	case first != nil && group[0].ServedElsewhere() && first.node != "" && !first.said.unfit:
+	case first != nil && group[0].ServedElsewhere() && first.node != "" && first.node != lead.Dead && !first.said.unfit:
 		return fit, groupElsewhere, first.node
 	}
 	return fit, groupUndecided, ""
