@@ -22,9 +22,8 @@ func TestOwnerWithoutServersLeaves(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 3, func(t *testing.T, seed uint64) {
-				cfg := shippedFailover()
-				cfg.Checks = []config.Check{web}
-				cfg.VIPs[0].Require, cfg.VIPs[0].WhenNoneFit, cfg.VIPs[0].PreemptDelay = []string{web.Name}, config.NoneFitKeep, 3*sec
+				cfg := checkedFailover()
+				cfg.VIPs[0].PreemptDelay = config.DefaultPreemptDelay
 				s := newScript(t, seed, cfg, 3)
 				s.perform(func() {
 					owner, moves, gap := s.owner(), s.watchMoves(), s.watchGap(s.addr)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // TestUnknownMember shows the ways in which a host binds beside one that it does not know. A switch that floods prevents all.
@@ -84,10 +86,10 @@ func TestKnownMemberHasNoExcuse(t *testing.T) {
 // The two never hear each other, so only Consul ends this. The judge must not wait for it without a limit.
 func TestUnknownMemberHasABound(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 2)
+		s := newScript(t, seed, checkedConfig(1), 2)
 		withFailover(s)
 		s.behind(dropsProbes)
-		violations := s.attempt(func() { s.startUnaware(s.otherThan(s.owner()), s.owner(), 25*sec) })
+		violations := s.attempt(func() { s.startUnaware(s.otherThan(s.owner()), s.owner(), config.DefaultSessionTTL+15*sec) })
 		require.Contains(t, violations, "two hosts answer")
 		require.Positive(t, s.net.needs.of(unknownMember))
 	})
@@ -108,6 +110,6 @@ func (s script) startUnaware(standby, owner *host, d time.Duration) {
 
 // stopProcess stops a host's process, which deletes its member key, until start is called.
 func (s script) stopProcess(h *host) (start func()) {
-	defer time.Sleep(stopWithin)
+	defer time.Sleep(s.stopWithin())
 	return forLong(terminate)(s.cluster, s.on(h))
 }

@@ -24,7 +24,7 @@ func TestOwnersMACChangesDuringAnOutage(t *testing.T) {
 	for name, kind := range map[string]suppression{"floods": floods, "drops": dropsProbes} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 3, func(t *testing.T, seed uint64) {
-				s := newScript(t, seed, quick(shippedFailover()), 3)
+				s := newScript(t, seed, shippedFailover(), 3)
 				s.behind(kind)
 				for _, h := range s.hosts {
 					h.kernel.spareMAC = h.kernel.mac
@@ -41,7 +41,7 @@ func TestOwnersMACChangesDuringAnOutage(t *testing.T) {
 					defer s.powerOff(owner)()
 					time.Sleep(3 * sec)
 					assert.Equal(t, 1, moves())
-					assert.Less(t, gap(), 300*ms)
+					assert.Less(t, gap(), tolerated+100*ms)
 				})
 			})
 		})

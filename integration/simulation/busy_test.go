@@ -62,25 +62,40 @@ func TestBusyPowerLoss(t *testing.T) {
 	for name, tt := range map[string]struct {
 		hosts     int
 		condition func(lineup) (end func())
-		bound     time.Duration
+		bound     time.Duration // beyond the tolerated pause
 	}{
-		"idle":                    {3, slowGateway(0), 300 * ms},
-		"gateway after 20 ms":     {3, slowGateway(20 * ms), 500 * ms},
-		"gateway after 120 ms":    {3, slowGateway(120 * ms), 600 * ms},
-		"only a gateway, 120 ms":  {2, slowGateway(120 * ms), 600 * ms},
-		"standby sends, 30 ms":    {3, slowStandby(lag{out: 30 * ms}), 600 * ms},
-		"standby fetches, 30 ms":  {3, slowStandby(lag{in: 30 * ms}), 600 * ms},
-		"standby sends, 150 ms":   {2, slowStandby(lag{out: 150 * ms}), sec},
-		"standby fetches, 150 ms": {2, slowStandby(lag{in: 150 * ms}), sec},
-		"standby starves":         {2, func(l lineup) func() { return l.starve(l.line[0]) }, 3 * sec},
+		"idle":                    {3, slowGateway(0), 100 * ms},
+		"gateway after 20 ms":     {3, slowGateway(20 * ms), 300 * ms},
+		"gateway after 120 ms":    {3, slowGateway(120 * ms), 400 * ms},
+		"only a gateway, 120 ms":  {2, slowGateway(120 * ms), 400 * ms},
+		"standby sends, 30 ms":    {3, slowStandby(lag{out: 30 * ms}), 400 * ms},
+		"standby fetches, 30 ms":  {3, slowStandby(lag{in: 30 * ms}), 400 * ms},
+		"standby sends, 150 ms":   {2, slowStandby(lag{out: 150 * ms}), 800 * ms},
+		"standby fetches, 150 ms": {2, slowStandby(lag{in: 150 * ms}), 800 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inEachLineup(t, tt.hosts, func(_ *testing.T, l lineup) {
 				defer tt.condition(l)()
 				time.Sleep(3 * sec)
-				l.replacedWithin(tt.bound)()
+				l.replacedWithin(tolerated + tt.bound)()
 			})
 		})
+	}
+}
+
+// A standby counts at most one miss each time it runs, so the manual recommends fewer misses for one that starves.
+func TestStarvedStandbyAfterAPowerLoss(t *testing.T) {
+	for misses, bound := range map[int]time.Duration{config.DefaultHostCheckMisses: 7 * sec, quickHostCheck.Misses: 3 * sec} {
+		for name, setting := range lineupSettings {
+			setting.misses = misses
+			t.Run(fmt.Sprint(misses, " misses, ", name), func(t *testing.T) {
+				setting.run(t, 2, func(_ *testing.T, l lineup) {
+					defer l.starve(l.line[0])()
+					time.Sleep(3 * sec)
+					l.replacedWithin(bound)()
+				})
+			})
+		}
 	}
 }
 
@@ -148,7 +163,7 @@ func TestBusyBidders(t *testing.T) {
 					defer l.slowDown(l.line[1].kernel.mac, second)()
 					l.consul.StopServers(8 * sec)
 					time.Sleep(3 * sec)
-					defer l.replacedWithin(1200 * ms)()
+					defer l.replacedWithin(tolerated + sec)()
 					l.neverTwo(15 * sec)
 					assert.True(t, eventually(time.Minute, l.ownerHoldsLock))
 				})

@@ -38,7 +38,7 @@ func TestCablesPulledInTurn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
-				s := newScript(t, seed, quick([]config.Config{shippedConfig(), shippedFailover()}[seed]), 2)
+				s := newScript(t, seed, []config.Config{shippedConfig(), shippedFailover()}[seed], 2)
 				s.perform(func() {
 					for i := 0; i < 8 && assert.NotNil(t, s.owner()); i++ {
 						gap := s.watchGap(s.addr)
@@ -46,7 +46,7 @@ func TestCablesPulledInTurn(t *testing.T) {
 						time.Sleep(3 * sec)
 						plug()
 						time.Sleep(11 * sec)
-						assert.Less(t, gap(), 300*ms, "pull %d", i)
+						assert.Less(t, gap(), tolerated+100*ms, "pull %d", i)
 					}
 				})
 			})
@@ -58,7 +58,7 @@ func TestCablesPulledInTurn(t *testing.T) {
 // address leaves once, and returns when the flapping has ended.
 func TestPreemptWaitsForFlappingCable(t *testing.T) {
 	inVariants(t, 4, func(t *testing.T, seed uint64) {
-		cfg := quick([]config.Config{shippedConfig(), shippedFailover()}[seed%2])
+		cfg := []config.Config{shippedConfig(), shippedFailover()}[seed%2]
 		cfg.VIPs[0].PreemptDelay = time.Duration(1+seed/2) * sec
 		s := newScript(t, seed, cfg, 3)
 		preferred := s.hosts[1]
@@ -72,7 +72,7 @@ func TestPreemptWaitsForFlappingCable(t *testing.T) {
 				time.Sleep(3 * sec)
 			}
 			assert.Equal(t, 1, moves())
-			assert.Less(t, gap(), 300*ms)
+			assert.Less(t, gap(), tolerated+100*ms)
 			assert.True(t, eventually(10*sec, func() bool { return s.owner() == preferred }), "it does not return")
 		})
 	})
@@ -81,14 +81,14 @@ func TestPreemptWaitsForFlappingCable(t *testing.T) {
 // A host whose lock was stolen ranks last for 10 s, even if preempt_delay is shorter.
 func TestPreemptWaitsAfterASteal(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := quick(shippedConfig())
+		cfg := shippedConfig()
 		cfg.VIPs[0].PreemptDelay = sec
 		s := newScript(t, seed, cfg, 3)
 		preferred := s.hosts[1]
 		s.prefer(preferred)
 		s.perform(func() {
 			back := func() bool { return s.owner() == preferred }
-			s.stallFor(preferred, 500*ms)
+			s.stallFor(preferred, tolerated+300*ms)
 			time.Sleep(sec)
 			assert.False(t, eventually(8*sec, back), "it is back too soon")
 			assert.True(t, eventually(5*sec, back), "it does not return")
@@ -100,7 +100,7 @@ func TestPreemptWaitsAfterASteal(t *testing.T) {
 // and then pulls that host's cable.
 func TestSuccessorThatHasNotWrittenIsChecked(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, quick(shippedConfig()), 3)
+		s := newScript(t, seed, shippedConfig(), 3)
 		s.perform(func() {
 			owner := s.owner()
 			successor := s.hosts[(s.indexOf(owner)+1)%len(s.hosts)]
@@ -111,7 +111,7 @@ func TestSuccessorThatHasNotWrittenIsChecked(t *testing.T) {
 			time.Sleep(sec)
 			assert.Equal(t, kv.RecordHandover, s.ledger.lock(s.keys.Lock(s.addr.String())).Record.State)
 			defer s.pullCable(successor)()
-			assert.True(t, eventually(sec, s.ownerHoldsLock), "nobody has stolen the lock")
+			assert.True(t, eventually(tolerated+800*ms, s.ownerHoldsLock), "nobody has stolen the lock")
 		})
 	})
 }

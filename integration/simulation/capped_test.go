@@ -24,7 +24,7 @@ func TestCappedCrash(t *testing.T) {
 	}{
 		"a hundred addresses":               {3, 100, false, 6 * time.Minute}, // seconds, unless Consul notices first
 		"a hundred addresses without pings": {3, 100, true, 6 * time.Minute},
-		"twenty hosts without pings":        {20, 1, true, 30 * sec},
+		"twenty hosts without pings":        {20, 1, true, 30*sec + tolerated},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestTimeToSettleUnderTheCap(t *testing.T) {
 			c.expectStrains(nil)
 			capped := c.settleLimit()
 			c.base.MaxARPRate = 0
-			require.InDelta(t, proofs, capped-c.settleLimit(), float64(2*sec), "%d hosts", hosts)
+			require.InDelta(t, proofs, capped-c.settleLimit(), float64(2*sec+tolerated), "%d hosts", hosts)
 		})
 	}
 }
@@ -78,11 +78,6 @@ func TestTimeToSettleUnderTheCap(t *testing.T) {
 func newCapped(hosts, addrs int, dropsPings bool) *cluster {
 	cfg := plainConfig(addrs)
 	cfg.MaxARPRate = config.MinARPRate
-	if dropsPings { // the host check gives no verdict then, and would only cost time
-		for i := range cfg.VIPs {
-			cfg.VIPs[i].HostCheck.Interval = sec
-		}
-	}
 	c := newPlain(cfg, hosts).withGateway()
 	for _, s := range c.net.segment.stations {
 		var rule *firewall

@@ -43,7 +43,7 @@ func TestAddressMovesWhenItsSecondCheckFails(t *testing.T) {
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
 			owner := s.owner()
-			defer owner.killService(store.Service)()
+			defer owner.killService(store.Name)()
 			assert.True(t, eventually(3*sec, func() bool { return s.owner() == s.otherThan(owner) }), "the address has not moved")
 		})
 	})

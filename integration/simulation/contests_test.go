@@ -12,12 +12,7 @@ import (
 )
 
 // checkedFailover is shippedFailover for an address that requires the service web.
-func checkedFailover() config.Config {
-	cfg := shippedFailover()
-	cfg.Checks = []config.Check{web}
-	cfg.VIPs[0].Require, cfg.VIPs[0].WhenNoneFit = []string{web.Name}, config.NoneFitKeep
-	return cfg
-}
+func checkedFailover() config.Config { return requiring(shippedFailover(), web) }
 
 // standbys returns the hosts that do not answer for the address.
 func (s script) standbys() []*host {

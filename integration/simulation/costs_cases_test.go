@@ -78,6 +78,12 @@ var ordinaryEvents = []ordinaryEvent{
 		h.killService(web.Service)
 	}},
 	{"power-loss", 20 * sec, func(s script, h *host) { s.powerOff(h) }},
+	{"power-loss-after-move", 10 * sec, func(s script, h *host) {
+		next := s.livingStandby(h)
+		s.moveAtOnce(s.addr, next)
+		time.Sleep(800 * ms)
+		s.powerOff(next)
+	}},
 	{"leader-dies", 20 * sec, func(s script, _ *host) { s.consul.KillLeader(usualElection) }},
 	{"power-loss-of-leader", 20 * sec, func(s script, h *host) {
 		s.consul.KillLeader(usualElection)

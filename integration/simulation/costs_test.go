@@ -102,12 +102,12 @@ func (c costCase) sample(t *testing.T, runs uint64, enough func(spread) bool) (s
 	return s
 }
 
-// measure runs a cluster for one event. It leaves out the judges that poll, and does not undo the event.
-func (c costCase) measure(t *testing.T, seed uint64) cost {
-	at, e := c.site, c.event
+// start starts the cluster of a case, without the judges that poll. The caller stops it.
+func (c costCase) start(t *testing.T, seed uint64) script {
+	at := c.site
 	cfg := at.config(c.onOutage)
-	if e.name == "failed-check" {
-		cfg = requiring(cfg, 1)
+	if c.event.name == "failed-check" {
+		cfg = requiring(cfg, web)
 	}
 	s := newScript(t, seed, cfg, 3+at.moreHosts)
 	if at.build != nil {
@@ -118,11 +118,17 @@ func (c costCase) measure(t *testing.T, seed uint64) cost {
 	}
 	go s.net.segment.deliver(t.Context().Done())
 	s.setCalm(true)
-	defer s.stop()
 	time.Sleep(12*sec + time.Duration(seed*618%1000)*ms) // each seed meets the periodic timers in another phase
 	if at.past != nil {
 		at.past(s)
 	}
+	return s
+}
+
+// measure runs a cluster for one event. It does not undo the event.
+func (c costCase) measure(t *testing.T, seed uint64) cost {
+	s, e := c.start(t, seed), c.event
+	defer s.stop()
 	require.True(t, s.owner() != nil, "the address has no owner")
 	e.begin(s, s.owner())
 	measured := s.costOfNext(e.watched)

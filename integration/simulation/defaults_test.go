@@ -5,19 +5,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
-// What the default host check bears, and what it costs. Most other scripts with a lineup have the quick one.
-
-// inEachDefaultLineup is inEachLineup with the default host check.
-func inEachDefaultLineup(t *testing.T, hosts int, test func(*testing.T, lineup)) {
-	for name, setting := range lineupSettings {
-		setting.misses = config.DefaultHostCheckMisses
-		t.Run(name, func(t *testing.T) { setting.run(t, hosts, test) })
-	}
-}
+// What the default host check bears, and what it costs.
 
 // outlastsPauses stalls the owner's host as live migrations do.
 func outlastsPauses(t *testing.T, l lineup) {
@@ -29,12 +23,12 @@ func outlastsPauses(t *testing.T, l lineup) {
 }
 
 func TestAPauseMovesNothingByDefault(t *testing.T) {
-	inEachDefaultLineup(t, 3, outlastsPauses)
+	inEachLineup(t, 3, outlastsPauses)
 	t.Run("capped", func(t *testing.T) {
-		lineupSetting{misses: config.DefaultHostCheckMisses, maxARPRate: config.MinARPRate}.run(t, 3, outlastsPauses)
+		lineupSetting{maxARPRate: config.MinARPRate}.run(t, 3, outlastsPauses)
 	})
 	t.Run("without Consul", func(t *testing.T) {
-		lineupSetting{misses: config.DefaultHostCheckMisses, failover: true}.run(t, 3, func(t *testing.T, l lineup) {
+		lineupSetting{failover: true}.run(t, 3, func(t *testing.T, l lineup) {
 			l.consul.StopServers(time.Minute)
 			time.Sleep(5 * sec)
 			outlastsPauses(t, l)
@@ -45,17 +39,17 @@ func TestAPauseMovesNothingByDefault(t *testing.T) {
 }
 
 func TestADeathByDefault(t *testing.T) {
-	inEachDefaultLineup(t, 3, dieTogether(0, 900*ms))
+	inEachLineup(t, 3, dieTogether(0, 900*ms))
 	t.Run("capped", func(t *testing.T) {
-		lineupSetting{misses: config.DefaultHostCheckMisses, maxARPRate: config.MinARPRate}.run(t, 3, func(t *testing.T, l lineup) {
+		lineupSetting{maxARPRate: config.MinARPRate}.run(t, 3, func(t *testing.T, l lineup) {
 			time.Sleep(20 * sec) // the first announcements use up the budget
 			dieTogether(0, 3700*ms)(t, l)
 		})
 	})
 }
 
-// The standby bids before the host check's verdict, which must end the proof of that bid. The second in line
-// has the lower MAC, and its turn comes meanwhile.
+// The standbys lose the address by their polls long before the host check's verdict. The second in line has the lower MAC, and
+// its turn comes meanwhile.
 func TestADeathWithoutConsulByDefault(t *testing.T) {
 	for name, loseConsul := range map[string]func(lineup){
 		"with the leader": func(l lineup) { l.consul.KillLeader(10 * sec) },
@@ -65,7 +59,7 @@ func TestADeathWithoutConsulByDefault(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			lineupSetting{misses: config.DefaultHostCheckMisses, failover: true}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
+			lineupSetting{failover: true}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
 				loseConsul(l)
 				dieTogether(0, 900*ms)(t, l)
 			})
@@ -73,18 +67,19 @@ func TestADeathWithoutConsulByDefault(t *testing.T) {
 	}
 }
 
-// The owner asks its witnesses each second. It must keep quiet from before its first question until the steal.
-func TestADeafOwnerByDefault(t *testing.T) {
-	for phase := time.Duration(0); phase < sec; phase += 110 * ms {
-		t.Run(phase.String(), func(t *testing.T) {
-			inEachDefaultLineup(t, 3, func(t *testing.T, l lineup) {
-				time.Sleep(phase)
-				defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
-				time.Sleep(900 * ms)
-				assert.True(t, l.owner() == l.line[0], "the first standby does not serve")
-			})
-		})
-	}
+func TestADeathSoonAfterAMove(t *testing.T) {
+	inVariants(t, 3, func(t *testing.T, seed uint64) {
+		cfg := shippedConfig()
+		cfg.VIPs[0].OnOutage = outageModes[seed]
+		s := newScript(t, seed, cfg, 3)
+		require.Empty(t, s.judged(func() {
+			s.alone.Store(true)
+			s.judge.then(fault{}, availability.Handover, nil)
+			gap := s.watchGap(s.addr)
+			defer s.failAfterMove(fault{number: 1}, s.addr, s.otherThan(s.owner()), s.heardWithin(s.addr), failure{availability.DeadHost, crash})()
+			assert.Less(t, gap(), tolerated+100*ms)
+		}))
+	})
 }
 
 // During an upgrade, the owner may have the default while its standbys still have 8 misses.
@@ -102,12 +97,12 @@ func TestAFloodedOwnerWithMoreMissesThanItsStandbys(t *testing.T) {
 func TestRestartsWithOtherTimingsMoveNothing(t *testing.T) {
 	for name, cfg := range map[string]config.Config{"release": shippedConfig(), "failover": shippedFailover()} {
 		t.Run(name, func(t *testing.T) {
-			inScripts(t, requiring(quick(cfg), config.DefaultRise), func(s script, _ *host) {
+			inScripts(t, requiring(cfg, locally(web)), func(s script, _ *host) {
 				defer s.watchAll()()
 				for _, h := range s.hosts {
 					h.withholdReloads()
 					s.reconfigure(h, func(c *config.Config) {
-						c.VIPs[0].HostCheck.Misses, c.Checks[0].Timeout = config.DefaultHostCheckMisses, config.DefaultCheckTimeout
+						c.VIPs[0].HostCheck.Misses, c.Checks[0].Timeout = 2*c.VIPs[0].HostCheck.Misses, 2*c.Checks[0].Timeout
 					})
 					s.replace(h, restart)
 					time.Sleep(5 * sec)

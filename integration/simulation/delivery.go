@@ -64,17 +64,21 @@ func (s *segment) deliverDue() {
 	defer s.net.mu.Unlock()
 	now := time.Now()
 	for len(s.underWay) > 0 && !s.underWay[0].at.After(now) {
-		d := heap.Pop(&s.underWay).(delivery)
-		switch to := d.to.address(); {
-		case !d.to.listening(), !d.queued && !s.connected(d.frame.from, to):
-		case !d.queued && s.slow[to] != nil:
-			d.at, d.queued = s.slow[to].in.pass(now), true
-			s.schedule(d)
-		default:
-			d.to.receive(d.frame)
-		}
+		s.arrive(heap.Pop(&s.underWay).(delivery))
 	}
 	if len(s.underWay) > 0 {
 		s.next.Reset(s.underWay[0].at.Sub(now))
+	}
+}
+
+// arrive passes a frame to its receiver, or to the queue of that port.
+func (s *segment) arrive(d delivery) {
+	switch to := d.to.address(); {
+	case !d.to.listening(), !d.queued && !s.connected(d.frame.from, to):
+	case !d.queued && s.slow[to] != nil:
+		d.at, d.queued = s.slow[to].in.pass(time.Now()), true
+		s.schedule(d)
+	default:
+		d.to.receive(d.frame)
 	}
 }

@@ -202,6 +202,17 @@ var excuses = []*excuse{
 
 	// Availability: an address moves without a fault of its own.
 	{
+		name: "warning", transfer: situation.leavesWarning,
+		when:   "the owner's service has a warning, which its own load may cause",
+		covers: "those whose service Consul checks, until they must be at rest", bound: anyTransfers, manual: warningRules,
+	},
+	// This is the only excuse for an address that does not come to rest.
+	{
+		name: backToTheLoad, transfer: situation.preemptedIntoLoad,
+		when:   "the successor is preferred and cannot bear the load, but its service does not flap",
+		covers: "those with preempt", bound: anyTransfers, manual: warningRules,
+	},
+	{
 		name: "preemption", transfer: situation.preempted,
 		when:   "the successor's priority is as good as the owner's, or better",
 		covers: "those with preempt", bound: oneTransfer, manual: "docs/reference/placement.md#priorities",
@@ -215,7 +226,7 @@ var excuses = []*excuse{
 	{
 		name: "shifting shares", transfer: situation.sharesShift,
 		when:   "attempts at an address that no host can bind outlast preempt_delay",
-		covers: "those with preempt", bound: bound{adds: availability.TakeBack, moves: 1, endless: true}, manual: needlessMoves,
+		covers: "those with preempt", bound: anyTransfers, manual: needlessMoves,
 	},
 	{
 		name: "bystander", leaves: situation.bystander,
@@ -374,6 +385,7 @@ var (
 	anyMoves      = bound{adds: availability.Handover, endless: true}
 	oneHandover   = bound{adds: availability.Handover, moves: 1}
 	oneTransfer   = bound{adds: availability.TakeBack, moves: 1}
+	anyTransfers  = bound{adds: availability.TakeBack, moves: 1, endless: true}
 	noVerdict     = bound{}
 )
 
@@ -382,6 +394,7 @@ const (
 	noBounds      = "docs/internals/bounds.md#when-the-bounds-do-not-apply"
 	lateTakeovers = "docs/internals/rare-cases.md#late-takeovers"
 	needlessMoves = "docs/internals/rare-cases.md#needless-moves"
+	warningRules  = "docs/reference/placement.md#warnings"
 	hookEvents    = "docs/reference/hooks.md#events"
 	gapsInHistory = "docs/internals/rare-cases.md#gaps-in-the-history"
 )
@@ -406,6 +419,7 @@ const (
 	muteVictim          = "mute victim"
 	hinderedStop        = "hindered stop"
 	overlappingFaults   = "overlapping faults"
+	backToTheLoad       = "back to the load"
 	expiredCheck        = "expired check"
 	settlesLate         = "settling after a back-off"
 	groupNotPreempted   = "group not preempted"

@@ -100,6 +100,23 @@ func (s situation) preempted() bool {
 	return from.PreemptDelay > 0 && to.Priority <= from.Priority
 }
 
+// leavesWarning holds a little longer than the warning, which the owner's check must first see end. A Consul agent that does
+// not answer shows no end.
+func (s situation) leavesWarning() bool {
+	late := s.checkTime(s.vipOf(s.addr)) + s.hookTimeout() + 2*s.nuisances.consulDelay() + sec
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seen := s.from.handicaps.services[probing{web.Service, true}].health
+	return s.from.heedsWarnings(s.addr) && (seen.warns || s.from.warnings.causes > 0 || s.lately(s.from.warnings.last, late))
+}
+
+func (s situation) preemptedIntoLoad() bool {
+	preempted := s.preempted()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return preempted && s.to.warnings.weak > 0 && s.to.heedsWarnings(s.addr) && !s.judge.loops.loops(s.to, s.addr)
+}
+
 // placement returns a host's configuration of an address, with the priority that an operator's signals have left.
 func (h *host) placement(addr netip.Addr) config.VIP {
 	h.cluster.mu.Lock()
@@ -128,7 +145,7 @@ func (s situation) sharesShift() bool {
 func (s situation) bystander() bool {
 	return slices.ContainsFunc(s.judge.hits, func(h *hit) bool {
 		lost := func(addr netip.Addr) bool {
-			return addr != s.addr && s.had(s.from.name, addr, max(h.began, s.now-stopWithin)) && s.ownerOf(addr) != s.from
+			return addr != s.addr && s.had(s.from.name, addr, max(h.began, s.now-s.stopWithin())) && s.ownerOf(addr) != s.from
 		}
 		charged := slices.Contains(h.addrs, s.addr) && !s.past.Settled(s.now) // a mute stranger is found after its bound
 		return h.exits && !h.ending && !charged && slices.ContainsFunc(h.addrs, lost)

@@ -63,20 +63,17 @@ func (s script) otherThan(h *host) *host {
 	return s.hostsWhere(func(o *host) bool { return o != h })[0]
 }
 
-// cheapConfig has a slow host check, which saves most frames. Its first address requires a service.
-func cheapConfig(addrs int) config.Config {
+// checkedConfig is plainConfig, and its first address requires a service.
+func checkedConfig(addrs int) config.Config {
 	cfg := plainConfig(addrs)
 	cfg.Checks, cfg.VIPs[0].Require = []config.Check{web}, []string{web.Name}
-	for i := range cfg.VIPs {
-		cfg.VIPs[i].HostCheck = config.HostCheck{Interval: 400 * ms, Misses: 3}
-	}
 	return cfg
 }
 
 // TestBackOffCoversNoOtherAddress takes an address down behind the judge's back, while a host backs off from another one.
 func TestBackOffCoversNoOtherAddress(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(2), 3)
+		s := newScript(t, seed, checkedConfig(2), 3)
 		violations := s.judged(func() {
 			standby := s.otherThan(s.owner())
 			s.locked(func() { standby.kernel.refused[s.addr] = s.log.elapsed() })
@@ -90,10 +87,11 @@ func TestBackOffCoversNoOtherAddress(t *testing.T) {
 
 func TestHistoryMayLackACauseOnlySoonAfterAnOutage(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 2)
+		s := newScript(t, seed, checkedConfig(1), 2)
 		var ended time.Duration
 		require.Empty(t, s.judged(func() {
 			s.suffers("agent cut off", s.hosts[0], sec)
+			eventually(time.Minute, func() bool { return s.reachesConsul(s.hosts[0]) })
 			ended = s.log.elapsed()
 		}))
 		accepted := func(says cause.Cause, after time.Duration) bool {
@@ -135,12 +133,12 @@ func TestOnlyWhatIsNotToleratedExcusesTwoOwners(t *testing.T) {
 			time.Sleep(bindsWithin + ms)
 			return is
 		}
-		l.stallFor(standby, 170*ms)
+		l.stallFor(standby, tolerated-30*ms)
 		assert.False(t, excused(), "a short stall")
-		l.stallFor(standby, 180*ms)
+		l.stallFor(standby, tolerated-20*ms)
 		assert.True(t, excused(), "a long stall")
-		l.stallFor(standby, 100*ms)
-		l.stallFor(standby, 100*ms)
+		l.stallFor(standby, tolerated/2)
+		l.stallFor(standby, tolerated/2)
 		assert.True(t, excused(), "two short stalls in a row")
 		l.lose(0.09)()
 		assert.False(t, excused(), "light loss")

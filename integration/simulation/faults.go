@@ -291,6 +291,7 @@ func init() {
 	kinds = append(kinds, reloadFaults...)
 	kinds = append(kinds, groupFaults...)
 	kinds = append(kinds, serviceFaults...)
+	kinds = append(kinds, warningFaults...)
 	kinds = append(kinds, keepingKinds()...)
 	kinds = append(kinds, successorFaults...)
 	kinds = append(kinds, serverFaults...)

@@ -226,7 +226,7 @@ type ending struct {
 // endings returns the events that end the keeping of an address.
 func (c *cluster) endings(v config.VIP) []ending {
 	all := []ending{
-		{"SIGTERM", availability.Handover, terminate, atOnce + hookTimeout},
+		{"SIGTERM", availability.Handover, terminate, atOnce + c.hookTimeout()},
 		{"SIGKILL", availability.DeadProcess, forLong(kill), v.DeadMan + latestRemoval}, // a new process would adopt it
 		{"a pause", availability.DeadProcess, pause, v.DeadMan + latestRemoval},
 		{"the loss of the carrier", availability.DeadLink, linkDown, link.CarrierDebounce + atOnce},

@@ -87,7 +87,7 @@ func reconfigureChecks(c *cluster, f fault) func() {
 		case isLocal(cfg.Checks[0]):
 			cfg.Checks[0].Command = locally(store).Command
 		default:
-			cfg.Checks[0].Service = store.Service
+			cfg.Checks[0].Service = store.Name
 		}
 	})
 }

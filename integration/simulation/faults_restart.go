@@ -67,7 +67,7 @@ func (c *cluster) interrupt(f fault, next func(*process) agent.Restart) func() {
 // restartWithService restarts a service together with the process.
 func restartWithService(c *cluster, f fault) func() {
 	c.judge.then(f, availability.FailedCheck, c.at(f))
-	revive := c.at(f).killService(store.Service)
+	revive := c.at(f).killService(store.Name)
 	restart(c, f)
 	return revive
 }
@@ -80,7 +80,7 @@ func (p *process) exit() {
 	p.host.cluster.mu.Lock()
 	defer p.host.cluster.mu.Unlock()
 	p.host.cluster.log.add(p.name, "exits for a restart")
-	p.hurried = p.host.cluster.log.elapsed()-p.stopped >= sec+2*hookTimeout
+	p.hurried = p.host.cluster.log.elapsed()-p.stopped >= sec+2*p.host.cluster.hookTimeout()
 	p.stop(errKilled)
 	p.gate.kill()
 }

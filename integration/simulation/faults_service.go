@@ -32,7 +32,7 @@ func (h *host) killService(name string) (revive func()) {
 
 // serviceDies makes a service of a host, or of all hosts, not fit.
 func serviceDies(c *cluster, f fault) func() {
-	name := pick(f.rand(), web.Service, store.Service)
+	name := pick(f.rand(), web.Service, store.Name)
 	var revive []func()
 	for _, h := range c.hosts {
 		if h != c.at(f) && f.draw%3 == 0 { // each host notices it at its own time
@@ -50,7 +50,7 @@ func serviceDies(c *cluster, f fault) func() {
 }
 
 // serviceHiccups makes a service not fit for less time than its check bears.
-func serviceHiccups(c *cluster, f fault) func() { return c.at(f).killService(store.Service) }
+func serviceHiccups(c *cluster, f fault) func() { return c.at(f).killService(store.Name) }
 
 // servicesFlap makes checks flap in one of three ways.
 func servicesFlap(c *cluster, f fault) func() {
@@ -102,18 +102,24 @@ func ownerCrashLoops(c *cluster, f fault) func() {
 
 func webDies(c *cluster, f fault) func() { return c.at(f).killService(web.Service) }
 
-// crashLoop lets a service of some hosts die several times. In between it works for longer than most preempt_delays.
+// crashLoop lets a service of some hosts die several times.
 func (c *cluster) crashLoop(f fault, times int, hosts ...*host) {
+	c.ailAgain(f, times, func(h *host) func() { return h.killService(web.Service) }, hosts...)
+}
+
+// ailAgain lets a service of some hosts ail several times. In between it works for long enough that preempt acts.
+func (c *cluster) ailAgain(f fault, times int, ail func(*host) (cure func()), hosts ...*host) {
+	works := 6 * sec
+	for _, v := range c.base.VIPs {
+		works = max(works, v.PreemptDelay+riseTime+sec)
+	}
 	for range times {
-		var revive []func()
-		for _, h := range hosts {
+		cure := eachOf(hosts, func(h *host) func() {
 			c.judge.then(f, availability.FailedCheck, h)
-			revive = append(revive, h.killService(web.Service))
-		}
+			return ail(h)
+		})
 		time.Sleep(2500 * ms)
-		for _, f := range revive {
-			f()
-		}
-		time.Sleep(6 * sec)
+		cure()
+		time.Sleep(works)
 	}
 }

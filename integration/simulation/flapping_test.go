@@ -18,7 +18,7 @@ import (
 // The addresses require a service.
 func inFlappingVariants(t *testing.T, test func(t *testing.T, s script)) {
 	inVariants(t, 4, func(t *testing.T, seed uint64) {
-		cfg := cheapConfig(1 + int(seed/2))
+		cfg := checkedConfig(1 + int(seed/2))
 		for i := range cfg.VIPs {
 			v := &cfg.VIPs[i]
 			v.Require, v.WhenNoneFit = []string{web.Name}, []config.WhenNoneFit{config.NoneFitKeep, config.NoneFitRelease}[seed%2]
@@ -30,10 +30,10 @@ func inFlappingVariants(t *testing.T, test func(t *testing.T, s script)) {
 	})
 }
 
-// preemptFor makes all addresses return to a host after a second. Call it before the start.
+// preemptFor makes all addresses return to a host. Call it before the start.
 func (s script) preemptFor(h *host) {
 	for i := range s.base.VIPs {
-		s.base.VIPs[i].PreemptDelay = sec
+		s.base.VIPs[i].PreemptDelay = config.DefaultPreemptDelay
 	}
 	s.prefer(h)
 	for i := range h.config.VIPs {

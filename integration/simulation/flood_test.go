@@ -23,14 +23,14 @@ func (l lineup) load(times float64, queue time.Duration) (end func()) {
 }
 
 // replacedAfter returns how long it takes until the first standby has stolen the lock, or the limit. It must then
-// serve soon.
-func (l lineup) replacedAfter(limit time.Duration) time.Duration {
+// serve within some time.
+func (l lineup) replacedAfter(limit, serves time.Duration) time.Duration {
 	began := time.Now()
 	for l.ledger.lock(l.keys.Lock(l.addr.String())).Record.Node != l.line[0].name && time.Since(began) < limit {
 		time.Sleep(ms)
 	}
 	took := time.Since(began)
-	assert.True(l.t, eventually(150*ms, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
+	assert.True(l.t, eventually(serves, func() bool { return l.owner() == l.line[0] }), "the first standby does not serve")
 	return took
 }
 
@@ -62,7 +62,7 @@ func TestAFloodedOwnerDies(t *testing.T) {
 	inEachLineup(t, 3, func(t *testing.T, l lineup) {
 		defer l.load(10, 30*ms)()
 		l.stays(2 * sec)
-		dieTogether(0, 300*ms)(t, l)
+		dieTogether(0, tolerated+100*ms)(t, l)
 	})
 }
 
@@ -73,7 +73,7 @@ func TestADeafOwnerIsReplacedAsFastAsADeadOne(t *testing.T) {
 			inEachLineup(t, 3, func(t *testing.T, l lineup) {
 				time.Sleep(phase)
 				defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac)()
-				time.Sleep(280 * ms)
+				time.Sleep(tolerated + 80*ms)
 				assert.True(t, l.owner() == l.line[0], "the first standby does not serve")
 			})
 		})
@@ -102,7 +102,9 @@ func TestSignsOfLifeDoNotShieldABrokenBond(t *testing.T) {
 	inEachLineup(t, 3, func(t *testing.T, l lineup) {
 		defer l.load(1, 0)()
 		defer l.separate(l.holder, l.line[0].kernel.mac)()
-		assert.InDelta(t, 5.25, l.replacedAfter(10*sec).Seconds(), 0.25)
+		took := l.replacedAfter(10*sec, tolerated+400*ms) // the owner lives, so a frame of its own may force a proof
+		assert.Greater(t, took, 5*sec+tolerated-200*ms)
+		assert.Less(t, took, 5*sec+2*tolerated+100*ms, "one of its routine frames may restart the silence")
 	})
 }
 
@@ -120,15 +122,15 @@ func TestADeafOwnerThatChecksItsStandby(t *testing.T) {
 		for i, h := range s.hosts {
 			cfg := plainConfig(2)
 			cfg.VIPs[0].Priority, cfg.VIPs[1].Priority = 100+i, 100+(i+3)%4
-			cfg.VIPs[0].PreemptDelay, cfg.VIPs[1].PreemptDelay = sec, sec
+			cfg.VIPs[0].PreemptDelay, cfg.VIPs[1].PreemptDelay = config.DefaultPreemptDelay, config.DefaultPreemptDelay
 			h.original, h.config = &cfg, &cfg
 		}
 		s.perform(func() {
-			time.Sleep(time.Duration(seed) * 13 * ms) // within a relaxed interval
+			time.Sleep(config.DefaultPreemptDelay + time.Duration(seed)*13*ms) // within a relaxed interval
 			l := lineup{s, s.hosts[0], s.hosts[1:]}
 			assert.True(t, s.owner() == l.holder && s.ownerOf(s.addrs[1]) == l.line[0], "the owners")
 			defer l.separate(l.holder, l.net.gateway.mac, l.line[0].kernel.mac, l.line[1].kernel.mac, l.line[2].kernel.mac)()
-			assert.Less(t, l.replacedAfter(sec), 300*ms)
+			assert.Less(t, l.replacedAfter(2*sec, 150*ms), tolerated+100*ms)
 		})
 	})
 }

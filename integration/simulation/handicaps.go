@@ -30,24 +30,25 @@ const (
 // handicaps is what the faults have done to a host that lets its agent stand back for a while. The judge works that out
 // itself, so that an agent cannot excuse itself. The cluster's mutex guards it.
 type handicaps struct {
-	process  *process            // that has seen the services
-	services map[string]flapping // by name
-	heard    time.Duration       // when a witness could last answer the host
-	lonely   time.Duration       // when that was last deafAfter ago, or longer; 0: never
+	process  *process // that has seen the services
+	services map[probing]flapping
+	pooled   map[netip.Addr]flapping // the services that ask a pool
+	heard    time.Duration           // when a witness could last answer the host
+	lonely   time.Duration           // when that was last deafAfter ago, or longer; 0: never
 }
 
 // flapping follows the changes of a service.
 type flapping struct {
-	dead    bool
+	health  health
 	changes []time.Duration // within flapWindow
 	flaps   bool
 }
 
 // after returns the state after one more look at the service.
-func (f flapping) after(now time.Duration, dead bool) flapping {
+func (f flapping) after(now time.Duration, seen health) flapping {
 	f.changes = slices.DeleteFunc(f.changes, func(at time.Duration) bool { return now-at > flapWindow })
-	if dead != f.dead {
-		f.dead, f.changes = dead, append(f.changes, now)
+	if seen != f.health {
+		f.health, f.changes = seen, append(f.changes, now)
 	}
 	f.flaps = len(f.changes) >= flapChanges || (f.flaps && len(f.changes) > 0)
 	return f
@@ -70,11 +71,16 @@ func (h *host) followHandicaps() {
 		return
 	}
 	if h.handicaps.process != h.process {
-		h.handicaps.process, h.handicaps.services = h.process, map[string]flapping{}
+		h.handicaps.process, h.handicaps.services, h.handicaps.pooled = h.process, map[probing]flapping{}, map[netip.Addr]flapping{}
 	}
-	for _, name := range []string{web.Service, store.Service} {
-		if answers && !frozen || h.probes(name) { // else the check keeps its result
-			h.handicaps.services[name] = h.handicaps.services[name].after(now, h.failure(name) != "")
+	for _, a := range allProbings {
+		if answers && !frozen || !a.consul { // else the check keeps its result
+			h.handicaps.services[a] = h.handicaps.services[a].after(now, h.health(a))
+		}
+	}
+	for _, drawn := range c.base.VIPs {
+		if addr := drawn.Addr(); drawn.Service != "" && answers && !frozen {
+			h.handicaps.pooled[addr] = h.handicaps.pooled[addr].after(now, h.pooledHealth(addr))
 		}
 	}
 }
@@ -93,7 +99,7 @@ func (h *host) witnessed() bool {
 // mayFlap reports whether the host may rank last for an address because of its checks. That excuses no time without a
 // service. Call it with the mutex held.
 func (h *host) mayFlap(addr netip.Addr) bool {
-	return slices.ContainsFunc(h.checkedServices(addr), func(name string) bool { return h.handicaps.services[name].flaps })
+	return h.handicaps.pooled[addr].flaps || slices.ContainsFunc(h.probings(addr), func(a probing) bool { return h.handicaps.services[a].flaps })
 }
 
 // couldNotSend reports whether the host's kernel has lately refused a frame for an address.

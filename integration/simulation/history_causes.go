@@ -48,6 +48,7 @@ var causesOf = map[string][]cause.Cause{
 	"release and hold":   {cause.Requested},
 	"drain":              {cause.Drain},
 	"service dies":       {cause.FailedCheck},
+	"service warns":      {cause.Warning},
 	"session destroyed":  {cause.RemovedLock},
 	"key deleted":        {cause.RemovedLock},
 	"key overwritten":    {cause.RemovedLock},

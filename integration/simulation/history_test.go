@@ -76,7 +76,7 @@ func TestHistoryOfARemovedLock(t *testing.T) {
 	for name, remove := range map[string]func(*cluster, fault) func(){"unlocked": keyUnlocked, "deleted": keyDeleted, "overwritten": keyOverwritten} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
-				cfg := cheapConfig(1)
+				cfg := checkedConfig(1)
 				cfg.VIPs[0].OnOutage, cfg.VIPs[0].OnLoss = outageModes[1+seed], config.LossContend
 				s := newScript(t, seed, cfg, 2)
 				s.perform(func() {
@@ -105,7 +105,7 @@ func (h *host) delayWatch() {
 // TestDownLacksTheDelayOfTheWatch shows a limit: only Consul tells the next owner that a lock was released.
 func TestDownLacksTheDelayOfTheWatch(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 2)
+		s := newScript(t, seed, checkedConfig(1), 2)
 		s.perform(func() {
 			next, gap, pin := s.otherThan(s.owner()), s.watchGap(s.addr), s.keys.Pin(s.addr.String())
 			next.delayWatch()
@@ -124,7 +124,7 @@ func TestDownLacksTheDelayOfTheWatch(t *testing.T) {
 // With the cap, only Consul tells the successor that the address is down, and it may be late.
 func TestDownOfACappedHandoverIsUnknown(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := cheapConfig(1)
+		cfg := checkedConfig(1)
 		cfg.MaxARPRate = config.MinARPRate
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
@@ -202,7 +202,7 @@ func TestHistoryDoesNotGuessAnOutage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 1, func(t *testing.T, seed uint64) {
-				s := newScript(t, seed, cheapConfig(1), 2)
+				s := newScript(t, seed, checkedConfig(1), 2)
 				s.perform(func() {
 					events := s.watchHistory()
 					fail(s, s.owner())
@@ -229,7 +229,7 @@ func TestHistoryOfALostAcquisition(t *testing.T) {
 // TestHistoryAfterTheIndexWasSetBack restores a snapshot from before a handover whose entries are not written yet.
 func TestHistoryAfterTheIndexWasSetBack(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := cheapConfig(1)
+		cfg := checkedConfig(1)
 		cfg.VIPs[0].OnLoss = config.LossContend
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
@@ -249,7 +249,7 @@ func TestHistoryAfterTheIndexWasSetBack(t *testing.T) {
 // Each of these excuses is counted, and covers only one aspect of an event.
 func TestExcusesOfTheHistoryAreCounted(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 2)
+		s := newScript(t, seed, checkedConfig(1), 2)
 		withoutGateway(s)
 		assert.Empty(t, s.judged(func() {
 			s.suffers("agent cut off", s.hosts[0], sec)

@@ -15,17 +15,16 @@ import (
 	"github.com/consul-vip/consul-vip/internal/system/command"
 )
 
-// hookTimeout is how long a hook may take.
-const hookTimeout = 200 * ms
-
 // hooks are those of a cluster that has some.
-var hooks = []config.Hook{{
-	Name: "diary", Command: []string{"diary"}, Timeout: hookTimeout,
-	On: []config.HookEvent{
-		config.HookAcquired, config.HookPreRelease, config.HookReleased, config.HookLost,
-		config.HookConflict, config.HookFit, config.HookUnfit,
-	},
-}}
+var hooks = shipped.Hooks
+
+// hookTimeout returns how long a hook may take, or 0 without hooks.
+func (c *cluster) hookTimeout() time.Duration {
+	if len(c.base.Hooks) == 0 {
+		return 0
+	}
+	return c.base.Hooks[0].Timeout
+}
 
 // diary is what the hooks of a process were told. It is safe for concurrent use.
 type diary struct {
@@ -122,7 +121,7 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 		}
 		d.last[addr] = event
 	}
-	takes = pick(d.rand, 0, ms, 20*ms, 20*ms, hookTimeout/2, time.Hour)
+	takes = pick(d.rand, 0, ms, 20*ms, 20*ms, c.hookTimeout()/2, time.Hour)
 	if d.rand.IntN(4) == 0 {
 		fails = errHook
 	}

@@ -12,14 +12,14 @@ const (
 
 	// settledFor is how long it has to stay so.
 	settledFor = 1500 * time.Millisecond
-
-	// stopWithin is how long a stop may take: 4 s, what a late timer adds, the hooks before the
-	// release, and twice as long for those after it.
-	stopWithin = 4*time.Second + 100*time.Millisecond + 3*hookTimeout
-
-	// prepareWithin is how long a restart may wait for moves, hooks and Consul, before it turns into a stop.
-	prepareWithin = 4*time.Second + 200*time.Millisecond + 2*hookTimeout
 )
+
+// stopWithin is how long a stop may take: 4 s, what a late timer adds, the hooks before the
+// release, and twice as long for those after it.
+func (c *cluster) stopWithin() time.Duration { return 4*sec + 100*ms + 3*c.hookTimeout() }
+
+// prepareWithin is how long a restart may wait for moves, hooks and Consul, before it turns into a stop.
+func (c *cluster) prepareWithin() time.Duration { return 4*sec + 200*ms + 2*c.hookTimeout() }
 
 // settleLimit is how long after the last fault every address has an owner again: the
 // servers end a session at twice its TTL, a scheduler starts a process again, and a
@@ -155,9 +155,9 @@ func (c *cluster) exited(p *process, code int, err error) {
 	now := c.log.elapsed()
 	c.exits = append(c.exits, exit{now, p, code, err})
 	c.judgeConflict(p, err)
-	limit := stopWithin
+	limit := c.stopWithin()
 	if p.restarts {
-		limit += prepareWithin
+		limit += c.prepareWithin()
 	}
 	if code == exitStopped && p.stopped != 0 && now-p.stopped > limit && !c.excusedBy(hinderedStop, netip.Addr{}, p.hindered) {
 		c.violate("%s took %s to stop", p.name, now-p.stopped)

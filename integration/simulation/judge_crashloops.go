@@ -7,11 +7,12 @@ import (
 )
 
 const (
-	// A service is in a crash loop once it has died loopCrashes times within loopWindow.
+	// A service is in a crash loop once it has died, or begun to warn, loopCrashes times within loopWindow.
 	loopCrashes = 4
 	loopWindow  = 55 * sec
-	// noticedAfter is how long a service must stay dead or alive for every check to notice.
-	noticedAfter = 2 * sec
+	// fallTime and riseTime are how long a service must stay dead or alive for every check to notice.
+	fallTime = 2 * sec
+	riseTime = 3 * sec
 	// steadyAfter is how long after a change of its service an owner has no reason left to hand over.
 	steadyAfter = 10 * sec
 	// mostReturns is how often an address may move back to a crash loop: a transfer may have been decided before it began.
@@ -26,8 +27,8 @@ type crashLoops map[*host]*serviceRecord
 type serviceRecord struct {
 	process  *process
 	reloaded time.Duration
-	lives    map[string]serviceLife // by name
-	returns  map[netip.Addr]int     // in the present crash loop
+	lives    map[probing]serviceLife
+	returns  map[netip.Addr]int // in the present crash loop
 }
 
 // serviceLife follows the crashes of a service.
@@ -43,7 +44,7 @@ func (l serviceLife) after(now time.Duration, dead bool) serviceLife {
 	switch {
 	case dead == l.dead:
 		return l
-	case now-l.since < noticedAfter:
+	case l.dead && now-l.since < fallTime, !l.dead && now-l.since < riseTime:
 		l.crashes = nil
 	case dead:
 		l.crashes = append(l.crashes, now)
@@ -62,17 +63,25 @@ func (all crashLoops) follow(h *host) {
 	defer c.mu.Unlock()
 	r := all[h]
 	if r == nil || r.process != h.process || r.reloaded != h.reloaded || !h.runs() || !answers || frozen || h.reloading > 0 {
-		r = &serviceRecord{h.process, h.reloaded, map[string]serviceLife{web.Service: {since: now}, store.Service: {since: now}}, map[netip.Addr]int{}}
+		r = &serviceRecord{h.process, h.reloaded, map[probing]serviceLife{}, map[netip.Addr]int{}}
+		for _, a := range allProbings {
+			r.lives[a] = serviceLife{since: now}
+		}
 		all[h] = r
 	}
 	loops := false
-	for name, life := range r.lives {
-		r.lives[name] = life.after(now, h.failure(name) != "")
-		loops = loops || r.lives[name].loops()
+	for a, life := range r.lives {
+		r.lives[a] = life.after(now, h.health(a) != health{})
+		loops = loops || r.lives[a].loops()
 	}
 	if !loops {
 		clear(r.returns)
 	}
+}
+
+// loops reports whether a service behind an address of a host is in a crash loop. Call it with the cluster's mutex held.
+func (all crashLoops) loops(h *host, addr netip.Addr) bool {
+	return all[h] != nil && slices.ContainsFunc(h.probings(addr), func(a probing) bool { return all[h].lives[a].loops() })
 }
 
 // countReturn notes a transfer that no fault and no operator has asked for. If it leads from a steady service to a crash
@@ -89,7 +98,7 @@ func (all crashLoops) countReturn(addr netip.Addr, from, to *host) int {
 			return 0
 		}
 	}
-	if !slices.ContainsFunc(to.checkedServices(addr), func(name string) bool { return all[to].lives[name].loops() }) {
+	if !all.loops(to, addr) {
 		return 0
 	}
 	all[to].returns[addr]++

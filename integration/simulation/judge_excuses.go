@@ -64,7 +64,7 @@ func (c *cluster) voluntary(addr netip.Addr, t transfer) bool {
 	var there bool
 	c.locked(func() { a := to.kernel.addresses[addr]; there = a != nil && a.added < t.at })
 	lessFit := !from.fitFor(addr) && to.fitFor(addr)
-	return !there && !lessFit && c.mayKeep(from, addr) && !from.askedToRelease(addr, 2*settleStep+hookTimeout)
+	return !there && !lessFit && c.mayKeep(from, addr) && !from.askedToRelease(addr, 2*settleStep+c.hookTimeout())
 }
 
 // grantTransfer grants an excuse to an address, and its time to the rest of the group.
@@ -72,6 +72,9 @@ func (j *judge) grantTransfer(addr netip.Addr, e *excuse) {
 	for _, one := range j.c.groupOf(addr) {
 		a := j.cases[one]
 		a.ranked, a.rankedBy = j.c.log.elapsed(), e
+		if e.name == backToTheLoad {
+			a.restless = 0
+		}
 		if one == addr {
 			j.grant(addr, e)
 		} else if a.Settled(a.ranked) {

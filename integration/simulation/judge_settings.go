@@ -25,9 +25,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 	s.Proxied = v.OnOutage.FailsOver() && c.net.segment.suppression == answersProbes
 	s.Contested = c.contested(addr)
 	s.Failover = v.OnOutage.FailsOver() && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
-	if len(c.base.Hooks) > 0 {
-		s.Hook = hookTimeout
-	}
+	s.Hook = c.hookTimeout()
 	if cause != availability.DeadHost && cause != availability.DeadProcess { // any member may be a previous owner
 		s.Proofs *= s.Members
 	}

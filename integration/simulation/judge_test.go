@@ -17,8 +17,8 @@ import (
 // TestJudgeAwaitsACappedTransfer has a look fall between the unbind and the transfer that explains it.
 func TestJudgeAwaitsACappedTransfer(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
-		cfg := cheapConfig(1)
-		cfg.MaxARPRate, cfg.VIPs[0].PreemptDelay = config.MinARPRate, 10*sec
+		cfg := checkedConfig(1)
+		cfg.MaxARPRate, cfg.VIPs[0].PreemptDelay = config.MinARPRate, config.DefaultPreemptDelay
 		s := newScript(t, seed, cfg, 2)
 		require.Empty(t, s.judged(func() {
 			owner := s.owner()
@@ -60,7 +60,7 @@ func TestAStandInFollowsItsGroupUntilItNoticesConsul(t *testing.T) {
 // TestADrainMayKeepAGroupApart forms a group whose only fit host is drained. It takes nothing, and keeps what it has.
 func TestADrainMayKeepAGroupApart(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(2), 2)
+		s := newScript(t, seed, checkedConfig(2), 2)
 		s.perform(func() {
 			fit, unfit := s.owner(), s.otherThan(s.owner())
 			defer unfit.killService(web.Service)()
@@ -97,7 +97,7 @@ func TestAnOwnerThatHasTransferredItsLockIsOwedNothing(t *testing.T) {
 
 func TestARemoteMemberMayKeepWhatIsPinnedToAnUnfitHost(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := cheapConfig(1)
+		cfg := checkedConfig(1)
 		cfg.VIPs[0].WhenNoneFit = config.NoneFitRelease
 		s := newScript(t, seed, cfg, 2)
 		s.arrange(layout{remote: true}, s.rand)
@@ -131,7 +131,7 @@ func TestOnlyAConflictMayNameTheHostOfAnotherProgram(t *testing.T) {
 func TestCutOffStandbyThatServesAlreadyBringsNothingUp(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := shippedFailover()
-		cfg.VIPs[0].PreemptDelay = 10 * sec
+		cfg.VIPs[0].PreemptDelay = config.DefaultPreemptDelay
 		s := newScript(t, seed, cfg, 2)
 		s.theme = outageFaults
 		s.perform(func() {

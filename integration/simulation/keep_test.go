@@ -20,8 +20,8 @@ func TestKeepDelaysNoTakeover(t *testing.T) {
 		for name, fail := range map[string]func(*cluster, fault) func(){"a killed process": forLong(kill), "a dead host": crash} {
 			t.Run(fmt.Sprintf("%s, max_arp_rate %d", name, rate), func(t *testing.T) {
 				cfg := plainConfig(1)
-				cfg.MaxARPRate, cfg.Consul.SessionTTL = rate, 30*sec
-				cfg.VIPs[0].DeadMan, cfg.VIPs[0].HostCheck.Misses = 12*sec, 0
+				cfg.MaxARPRate = rate
+				cfg.VIPs[0].DeadMan, cfg.VIPs[0].HostCheck.Misses = 12*sec, 0 // so that the takeover follows the election
 				released := gapAfterElection(t, cfg, fail)
 				cfg.VIPs[0].OnOutage = config.OutageKeep
 				require.Less(t, gapAfterElection(t, cfg, fail), released+differ)

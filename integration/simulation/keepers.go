@@ -25,8 +25,7 @@ func drawKeeping(seed uint64, cfg *config.Config) {
 	all := draw.IntN(2) == 0
 	for i := range cfg.VIPs {
 		if v := &cfg.VIPs[i]; all || i == 0 || draw.IntN(2) == 0 {
-			v.OnOutage, v.Takeover = config.OutageKeep, config.TakeoverProbe
-			v.HostCheck = cfg.VIPs[max(0, slices.IndexFunc(cfg.VIPs, func(v config.VIP) bool { return v.HostCheck.Interval > 0 }))].HostCheck
+			v.OnOutage, v.Takeover, v.HostCheck = config.OutageKeep, config.TakeoverProbe, shipped.VIPs[0].HostCheck
 		}
 	}
 }

@@ -15,10 +15,11 @@ const (
 	promisedRest   = "An address comes to rest within a minute of the last fault, and moves three times at most until then."
 	promisedOne    = "It then has one owner at most."
 	promisedServed = "If a candidate works, a host that works serves the address and its whole group."
+	promisedPasses = "That host has no warning if a working candidate has Consul, no drain and no warning, unless the address's own load causes warnings."
 	promisedKept   = "If there are candidates but none works, the address stays bound, unless `when_none_fit` releases it."
 	promisedLock   = "When all faults have ended, the owner holds the lock."
 
-	// No layout has such an address, so isCandidate does not ask. TestOutsiderNeedsALocalCheck shows the limit.
+	// No layout with failover has such an address, so isCandidate does not ask. TestOutsiderNeedsALocalCheck shows the limit.
 	notPromised = "With only a `service` check or a pool, a standby without Consul is no candidate."
 )
 
@@ -42,6 +43,9 @@ func (a aftermath) broken() string {
 	servesAll := func(h role) bool {
 		return a.works(h) && !slices.ContainsFunc(a.owners, func(o []role) bool { return !slices.Contains(o, h) })
 	}
+	passes := func(h role) bool {
+		return a.works(h) && a.hasConsul(h) && !a.story.has(drainHost, h) && !a.story.has(warningService, h) && !a.story.anywhere(overload)
+	}
 	switch {
 	case a.restless, a.changes > 2*3*len(a.owners): // a move is an unbind and a bind
 		return promisedRest
@@ -49,6 +53,8 @@ func (a aftermath) broken() string {
 		return promisedOne
 	case slices.ContainsFunc(candidates, a.works) && !slices.ContainsFunc(hosts, servesAll):
 		return promisedServed
+	case slices.ContainsFunc(candidates, passes) && !slices.ContainsFunc(hosts, func(h role) bool { return servesAll(h) && !a.story.has(warningService, h) }):
+		return promisedPasses
 	case slices.ContainsFunc(candidates, mayBind) && slices.ContainsFunc(a.owners, func(o []role) bool { return len(o) == 0 }):
 		return promisedKept
 	case len(a.story) == 0 && !a.locked:
@@ -85,7 +91,7 @@ func TestPromisesAreInTheManual(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs/internals/lasting-faults.md"))
 	require.NoError(t, err)
 	text := strings.Join(strings.Fields(string(page)), " ")
-	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedKept, promisedLock, notPromised} {
+	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedPasses, promisedKept, promisedLock, notPromised} {
 		require.True(t, strings.Contains(text, promise), "the manual does not say: %s", promise)
 	}
 }

@@ -47,10 +47,10 @@ func TestRoutedAddressLeavesAnUnfitOwner(t *testing.T) {
 }
 
 func TestRoutedAddressFailsOverInAnOutage(t *testing.T) {
-	withRoutedAddress(t, quick(shippedFailover()), func(s script, owner *host) {
+	withRoutedAddress(t, shippedFailover(), func(s script, owner *host) {
 		s.giveFixedAddress(owner)
 		s.consul.StopServers(10 * sec)
-		s.replacedWithin(500 * ms)()
+		s.replacedWithin(tolerated + 300*ms)()
 	})
 }
 
@@ -125,7 +125,7 @@ func TestAddressReturnsFromAnotherSegment(t *testing.T) {
 // To a remote member, a killed process is as silent as a dead host.
 func TestHistoryOfARemoteMember(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 2)
+		s := newScript(t, seed, checkedConfig(1), 2)
 		s.arrange(layout{remote: true}, s.rand)
 		s.perform(func() {
 			owner, events := s.owner(), s.watchHistory()

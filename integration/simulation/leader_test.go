@@ -10,11 +10,11 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/simconsul"
 )
 
-// TestDeathOfTheLeaderCostsLittleMore kills the owner's host together with Consul's leader. The misses take 200 ms. Neither
-// the question to the leader nor a proof comes on top.
+// TestDeathOfTheLeaderCostsLittleMore kills the owner's host together with Consul's leader. Neither the question to the leader
+// nor a proof comes on top of the misses.
 func TestDeathOfTheLeaderCostsLittleMore(t *testing.T) {
 	inVariants(t, 4, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, quick(shippedFailover()), 3)
+		s := newScript(t, seed, shippedFailover(), 3)
 		s.perform(func() {
 			time.Sleep(time.Duration(seed) * 7 * ms)
 			gap := s.watchGap(s.addr)
@@ -22,7 +22,7 @@ func TestDeathOfTheLeaderCostsLittleMore(t *testing.T) {
 			defer s.powerOff(s.owner())()
 			time.Sleep(resumesWithin)
 			assert.True(t, s.ownerHoldsLock())
-			assert.Less(t, gap(), 275*ms)
+			assert.Less(t, gap(), tolerated+75*ms)
 		})
 	})
 }
@@ -62,7 +62,7 @@ func TestStealConfirmedAfterTheOwnersReturn(t *testing.T) {
 		defer l.loseAnswersToSteals(200 * ms)()
 		defer forLong(kill)(l.cluster, l.on(l.holder))()
 		heal := l.partition(l.holder)
-		time.Sleep(350 * ms)
+		time.Sleep(tolerated + 150*ms)
 		heal()
 		l.neverTwo(10 * sec)
 		assert.Equal(t, 1, strings.Count(l.log.String(), "does not answer, confirmed late"))

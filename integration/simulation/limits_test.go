@@ -10,7 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
-// A showing is a script that needs an excuse, in a cluster with cheapConfig.
+// A showing is a script that needs an excuse, in a cluster with checkedConfig.
 type showing struct {
 	excuse  string
 	hosts   int
@@ -19,7 +19,7 @@ type showing struct {
 }
 
 // outlasts is longer than the bounds of a few faults.
-const outlasts = 45 * sec
+const outlasts = 2*config.DefaultSessionTTL + 25*sec
 
 func withoutGateway(s script) { s.net.gateway.on, s.net.gateway, s.net.router = false, nil, ownAddrs{} }
 
@@ -31,12 +31,12 @@ func withFailover(s script) {
 var showings = []showing{
 	{stallWithoutWitness, 2, withoutGateway, func(s script, owner *host) {
 		defer s.begin("kill for long", owner)()
-		s.suffers("stall of the switch", owner, 3900*ms)
+		s.suffers("stall of the switch", owner, 5900*ms)
 	}},
-	{startedInStall, 2, func(s script) { s.base.VIPs[0].DeadMan = 8 * sec }, func(s script, owner *host) {
+	{startedInStall, 2, func(s script) { s.base.VIPs[0].DeadMan += 3 * sec }, func(s script, owner *host) { // so that it outlasts the proof
 		defer s.begin("stall of the switch", owner)()
 		s.suffers("killed and started at once", s.otherThan(owner), 0)
-		s.suffers("kill for long", owner, 5*sec)
+		s.suffers("kill for long", owner, 7*sec)
 	}},
 	{lateRequest, 2, nil, func(s script, owner *host) {
 		defer s.begin("kernel held up", owner)()
@@ -108,6 +108,14 @@ var showings = []showing{
 		defer owner.killService(web.Service)()
 		time.Sleep(outlasts)
 	}},
+	{"warning", 3, nil, func(s script, _ *host) {
+		defer s.overload(sec)()
+		time.Sleep(oneRound)
+	}},
+	{backToTheLoad, 2, func(s script) { s.preemptFor(s.hosts[0]) }, func(s script, preferred *host) {
+		defer load{s.addr, 15 * sec, 2 * sec}.burden(preferred)()
+		time.Sleep(3 * time.Minute)
+	}},
 	{"no local check", 2, withFailover, ownerFailsBesideAnOutsider},
 }
 
@@ -116,7 +124,7 @@ func TestLimits(t *testing.T) {
 	for _, c := range showings {
 		t.Run(c.excuse, func(t *testing.T) {
 			inVariants(t, 1, func(t *testing.T, seed uint64) {
-				s := newScript(t, seed, cheapConfig(1), c.hosts)
+				s := newScript(t, seed, checkedConfig(1), c.hosts)
 				if c.prepare != nil {
 					c.prepare(s)
 				}

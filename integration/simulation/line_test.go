@@ -24,7 +24,7 @@ type lineup struct {
 type lineupSetting struct {
 	ipv6, failover, dropsPings bool
 	noHostCheck                bool
-	misses                     int           // 0: those of quickHostCheck
+	misses                     int           // 0: the default
 	deadMan                    time.Duration // 0: the default
 	maxARPRate                 int
 	suppression                suppression
@@ -53,7 +53,7 @@ func (o lineupSetting) run(t *testing.T, hosts int, test func(*testing.T, lineup
 			cfg.VIPs[0].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
 		}
 		cfg.VIPs[0].DeadMan = cmp.Or(o.deadMan, cfg.VIPs[0].DeadMan)
-		cfg.VIPs[0].HostCheck.Misses = cmp.Or(o.misses, quickHostCheck.Misses)
+		cfg.VIPs[0].HostCheck.Misses = cmp.Or(o.misses, cfg.VIPs[0].HostCheck.Misses)
 		if o.noHostCheck {
 			cfg.VIPs[0].HostCheck.Misses = 0
 		}
@@ -135,11 +135,14 @@ func dieTogether(standbys int, within time.Duration) func(*testing.T, lineup) {
 }
 
 func TestTheFirstStandbyDiesToo(t *testing.T) {
-	inEachLineup(t, 4, dieTogether(1, 800*ms))
-	t.Run("capped", func(t *testing.T) { lineupSetting{maxARPRate: 40}.run(t, 4, dieTogether(1, 6*sec)) })
+	inEachLineup(t, 4, dieTogether(1, 1100*ms))
+	t.Run("capped", func(t *testing.T) { lineupSetting{maxARPRate: 40}.run(t, 4, dieTogether(1, 11*sec)) }) // as late as Consul
+	t.Run("capped, with fewer misses", func(t *testing.T) {
+		lineupSetting{maxARPRate: 40, misses: quickHostCheck.Misses}.run(t, 4, dieTogether(1, 6*sec))
+	})
 }
 
-func TestTwoStandbysOfTwelveHostsDieToo(t *testing.T) { inEachLineup(t, 12, dieTogether(2, 1500*ms)) }
+func TestTwoStandbysOfTwelveHostsDieToo(t *testing.T) { inEachLineup(t, 12, dieTogether(2, 1800*ms)) }
 
 func TestOneStandbyAloneCannotHearTheOwner(t *testing.T) {
 	for _, position := range []int{1, 2} {

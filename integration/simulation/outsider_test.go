@@ -14,11 +14,7 @@ import (
 // An outsider is a standby that has lost its session while other hosts have Consul.
 
 // checkedLocally is the shipped configuration with failover, and a local check of the service web.
-func checkedLocally() config.Config {
-	cfg := requiring(shippedFailover(), 1)
-	cfg.Checks[0] = locally(cfg.Checks[0])
-	return cfg
-}
+func checkedLocally() config.Config { return requiring(shippedFailover(), locally(web)) }
 
 // TestOutsider lets the owner's service die while the only other host with a living service has no Consul. The address goes
 // there, and stays. That host is the last in line, so with many hosts its turn to bid comes after more than a second.
@@ -68,7 +64,7 @@ func TestOutsiderIsOwed(t *testing.T) {
 // TestOutsiderNeedsALocalCheck lets both services die. If only Consul checks them, the outsider still believes that its own lives.
 func TestOutsiderNeedsALocalCheck(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, requiring(shippedFailover(), 1), 2)
+		s := newScript(t, seed, requiring(shippedFailover(), web), 2)
 		s.perform(func() {
 			owner := s.owner()
 			outsider := s.otherThan(owner)

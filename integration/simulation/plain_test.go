@@ -4,26 +4,16 @@ import (
 	"math/rand/v2"
 	"net/netip"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// plainConfig has some IPv4 addresses with the default behavior, short times and the quick host check.
+// plainConfig has some IPv4 addresses, and sets nothing else.
 func plainConfig(addrs int) config.Config {
-	cfg := config.Config{LogLevel: hclog.Info, Consul: config.Consul{
-		Prefix: config.DefaultPrefix, Service: config.DefaultService, SessionTTL: 10 * sec, CheckTTL: 3 * sec,
-	}}
+	var all []netip.Addr
 	for i := range addrs {
-		addr := newOwnAddrs(byte(50 + i)).v4
-		cfg.VIPs = append(cfg.VIPs, config.VIP{
-			Prefix: netip.PrefixFrom(addr, addr.BitLen()), Interface: ifname, Priority: config.DefaultPriority,
-			OnConflict: config.ConflictExit, OnLoss: config.LossExit, OnOutage: config.OutageRelease, Takeover: config.TakeoverProbe,
-			DeadMan: 5 * sec, Announce: config.Announce{Interval: 10 * sec, Jitter: sec},
-			HostCheck: quickHostCheck,
-		})
+		all = append(all, newOwnAddrs(byte(50+i)).v4)
 	}
-	return cfg
+	return shippedWith(all...)
 }
 
 // newPlain is a cluster that loses no frames, and whose hosts all have one configuration.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net/http"
+	"net/netip"
 	"slices"
 
 	"github.com/hashicorp/consul/api"
@@ -31,6 +32,9 @@ func drawPools(draw *rand.Rand, cfg *config.Config) {
 	for i := range cfg.VIPs {
 		if v := &cfg.VIPs[i]; v.Group == "" && draw.IntN(4) > 0 {
 			v.Service = "service-" + string(rune('a'+i))
+			if len(v.Require) == 0 && draw.IntN(4) > 0 { // most services have a check
+				v.Require = []string{web.Name}
+			}
 		}
 	}
 }
@@ -76,9 +80,9 @@ func splitRequired(v config.VIP) (ofService, ofPool []string) {
 	return ofService, ofPool
 }
 
-// registered returns the services of the host that have a tag, and their critical checks. Call it with the mutex held.
-func (h *host) registered() (all map[string]consul.LocalService, critical map[string]consul.FailingCheck) {
-	all, critical = map[string]consul.LocalService{}, map[string]consul.FailingCheck{}
+// registered returns the services of the host that have a tag, and their checks that do not pass. Call it with the mutex held.
+func (h *host) registered() (all map[string]consul.LocalService, failing map[string]consul.FailingCheck) {
+	all, failing = map[string]consul.LocalService{}, map[string]consul.FailingCheck{}
 	add := func(name string, v config.VIP) {
 		all[name] = consul.LocalService{ID: name, Name: name, Tags: append(all[name].Tags, discovery.AddressTag+v.Addr().String())}
 	}
@@ -92,8 +96,12 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 		}
 		add(v.Service, v)
 		v.Require, _ = splitRequired(v)
+		check := consul.FailingCheck{ServiceID: v.Service, Status: api.HealthCritical, Type: "http", Output: output, Interval: serviceCheckInterval.String()}
 		if !h.isFit(v) {
-			critical[v.Service] = consul.FailingCheck{ServiceID: v.Service, Type: "http", Output: output, Interval: serviceCheckInterval.String()}
+			failing[v.Service] = check
+		} else if len(v.Require) > 0 && h.health(h.pooledProbing()).warns {
+			check.Status = api.HealthWarning
+			failing[v.Service] = check
 		}
 	}
 	for _, v := range h.original.VIPs {
@@ -102,8 +110,20 @@ func (h *host) registered() (all map[string]consul.LocalService, critical map[st
 			add(intruder, v)
 		}
 	}
-	return all, critical
+	return all, failing
 }
+
+// pooledHealth returns the state of the service that asks for an address. Call it with the mutex held.
+func (h *host) pooledHealth(addr netip.Addr) health {
+	v, registered := h.vip(addr)
+	if !registered || !slices.Contains(v.Require, web.Name) {
+		return health{absent: !registered}
+	}
+	return h.health(h.pooledProbing())
+}
+
+// pooledProbing returns what Consul checks of the services that ask a pool. Call it with the mutex held.
+func (h *host) pooledProbing() probing { return probing{serviceOf(h.config.Checks[0]), true} }
 
 // agentTimeout ends a request to a frozen agent, as the real client does.
 const agentTimeout = 2 * sec
@@ -121,8 +141,8 @@ func (s services) list(ctx context.Context) (map[string]consul.LocalService, map
 	if h.hidden > 0 || h.reloading > 0 {
 		return nil, nil, nil
 	}
-	all, critical := h.registered()
-	return all, critical, nil
+	all, failing := h.registered()
+	return all, failing, nil
 }
 
 // LocalServices implements discovery.Agent.
@@ -133,8 +153,8 @@ func (s services) LocalServices(ctx context.Context) (map[string]consul.LocalSer
 
 // FailingChecks implements discovery.Agent.
 func (s services) FailingChecks(ctx context.Context) (map[string]consul.FailingCheck, error) {
-	_, critical, err := s.list(ctx)
-	return critical, err
+	_, failing, err := s.list(ctx)
+	return failing, err
 }
 
 // Registered implements discovery.Agent.

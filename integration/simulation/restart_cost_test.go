@@ -13,10 +13,8 @@ import (
 
 // A planned restart costs no more than a reload of the same change, and never more than a crash.
 
-// requiring makes all addresses require a check of the service web, which fails at its second miss.
-func requiring(cfg config.Config, rise int) config.Config {
-	check := web
-	check.Rise, check.Fall = rise, 2
+// requiring makes all addresses require a check.
+func requiring(cfg config.Config, check config.Check) config.Config {
 	cfg.Checks = []config.Check{check}
 	for i := range cfg.VIPs {
 		cfg.VIPs[i].Require, cfg.VIPs[i].WhenNoneFit = []string{check.Name}, config.NoneFitKeep
@@ -47,7 +45,7 @@ func (s script) slowChecks(interval time.Duration, rise int) (undo func()) {
 }
 
 func TestRestartWithTheService(t *testing.T) {
-	inScripts(t, requiring(shippedConfig(), 3), func(s script, owner *host) {
+	inScripts(t, requiring(shippedConfig(), locally(web)), func(s script, owner *host) {
 		defer s.watchAll()()
 		revive := owner.killService(web.Service)
 		restart(s.cluster, s.on(owner))
@@ -58,7 +56,7 @@ func TestRestartWithTheService(t *testing.T) {
 }
 
 func TestServiceDoesNotSurviveARestart(t *testing.T) {
-	inScripts(t, requiring(shippedConfig(), 1), func(s script, owner *host) {
+	inScripts(t, requiring(shippedConfig(), web), func(s script, owner *host) {
 		defer s.slowChecks(sec, 20)()
 		defer owner.killService(web.Service)()
 		restart(s.cluster, s.on(owner))
@@ -68,7 +66,7 @@ func TestServiceDoesNotSurviveARestart(t *testing.T) {
 }
 
 func TestHandoverToARestartedStandby(t *testing.T) {
-	inScripts(t, requiring(shippedConfig(), 1), func(s script, owner *host) {
+	inScripts(t, requiring(shippedConfig(), web), func(s script, owner *host) {
 		defer s.slowChecks(10*sec, 3)()
 		gap := s.watchGap(s.addr)
 		for _, h := range s.standbysOf(owner) {
@@ -103,7 +101,7 @@ func TestResultsThatAreNotAdopted(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inScripts(t, requiring(shippedConfig(), 1), func(s script, owner *host) {
+			inScripts(t, requiring(shippedConfig(), web), func(s script, owner *host) {
 				defer s.slowChecks(sec, 10)()
 				standby := s.otherThan(owner)
 				replace(s, standby)
@@ -134,7 +132,7 @@ func TestCheckedGroupStaysInAnOutage(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inScripts(t, requiring(cfg, 3), func(s script, owner *host) {
+			inScripts(t, requiring(cfg, locally(web)), func(s script, owner *host) {
 				defer waysToLoseConsul["no servers"](s)()
 				time.Sleep(35 * sec)
 				defer s.watchAll()()

@@ -17,7 +17,7 @@ import (
 // replace ends a host's process, and waits until the next one has run for a while.
 func (s script) replace(h *host, end func(*cluster, fault) func()) {
 	end(s.cluster, s.on(h))
-	time.Sleep(4 * sec)
+	time.Sleep(4*sec + 3*s.hookTimeout())
 }
 
 // toldHooks returns the last event of the first address's ownership that the hooks of the host's present process have got.
@@ -55,7 +55,7 @@ func TestRestartsMoveNothing(t *testing.T) {
 		"a group that prefers a host": func(c *config.Config) {
 			c.VIPs = plainConfig(3).VIPs
 			for i := range c.VIPs {
-				c.VIPs[i].Group, c.VIPs[i].DeadMan, c.VIPs[i].PreemptDelay = "all", 7*sec, 3*sec
+				c.VIPs[i].Group, c.VIPs[i].PreemptDelay = "all", config.DefaultPreemptDelay
 			}
 		},
 	} {
@@ -158,7 +158,7 @@ func TestRestartWithAnotherConfiguration(t *testing.T) {
 			owner.withholdReloads()
 			defer s.reconfigure(owner, func(cfg *config.Config) { s.removeVIP(cfg, own[1]) })()
 			updateJob(s.cluster, s.on(owner))
-			assert.True(t, eventually(sec, func() bool { return s.ownerOf(own[1]) == s.standbysOf(owner)[0] }), "it has not left at once")
+			assert.True(t, eventually(sec+tolerated, func() bool { return s.ownerOf(own[1]) == s.standbysOf(owner)[0] }), "it has not left at once")
 			time.Sleep(10 * sec)
 			assert.Equal(t, owner, s.ownerOf(own[0]))
 			assert.Zero(t, stays())
@@ -194,7 +194,7 @@ func TestRestartWaitsForConsulOnce(t *testing.T) {
 func TestRestartWhileTheAddressIsUnbound(t *testing.T) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)
-		cfg.Hooks, cfg.Consul.SessionTTL, cfg.VIPs[1].OnOutage = hooks, 30*sec, config.OutageKeep
+		cfg.Hooks, cfg.VIPs[1].OnOutage = hooks, config.OutageKeep
 		s := newScript(t, seed, cfg, 1)
 		s.perform(func() {
 			owner := s.owner()

@@ -68,14 +68,13 @@ func returnTime(v config.VIP) time.Duration {
 // The cut is too short for the owner to notice, and no broadcast tells it of its successor.
 func TestShortCutBehindASwitch(t *testing.T) {
 	inEachMode(t, 1, func(t *testing.T, seed uint64, cfg config.Config) {
-		cfg.VIPs[0].HostCheck.Interval = config.DefaultHostCheckInterval
 		s := newScript(t, seed, cfg, 3)
 		s.behind(dropsProbes)
 		s.perform(func() {
 			old := s.owner()
 			defer cutOff(old)()
 			heal := s.partition(old)
-			time.Sleep(500 * ms)
+			time.Sleep(tolerated + 300*ms)
 			s.expectOneOwner(old, heal, returnTime(cfg.VIPs[0]))
 		})
 	})
@@ -85,7 +84,6 @@ func TestShortCutBehindASwitch(t *testing.T) {
 func TestRackReturns(t *testing.T) {
 	cuts, switches := []time.Duration{12 * sec, 22 * sec}, []suppression{floods, dropsProbes}
 	inEachMode(t, len(cuts), func(t *testing.T, seed uint64, cfg config.Config) {
-		cfg.VIPs[0].HostCheck.Interval = config.DefaultHostCheckInterval
 		s := newScript(t, seed, cfg, 4)
 		s.behind(switches[seed])
 		s.perform(func() {

@@ -92,7 +92,7 @@ func TestConsulReturnsJustAfterARestart(t *testing.T) {
 }
 
 func TestRestartedStandbysTakeOver(t *testing.T) {
-	inOutages(t, quick(checkedFailover()), func(s script, loseConsul func() func()) {
+	inOutages(t, checkedFailover(), func(s script, loseConsul func() func()) {
 		defer loseConsul()()
 		time.Sleep(keepsAfter)
 		for _, h := range s.hosts {
@@ -101,7 +101,7 @@ func TestRestartedStandbysTakeOver(t *testing.T) {
 		gap := s.watchGap(s.addr)
 		defer s.powerOff(s.owner())()
 		time.Sleep(3 * sec)
-		assert.Less(s.t, gap(), 500*ms)
+		assert.Less(s.t, gap(), tolerated+300*ms)
 	})
 }
 

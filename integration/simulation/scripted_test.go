@@ -15,20 +15,10 @@ import (
 )
 
 // shippedConfig has one address, and the times that an operator gets without setting any.
-func shippedConfig() config.Config {
-	cfg := plainConfig(1)
-	cfg.Consul.SessionTTL, cfg.Consul.CheckTTL, cfg.VIPs[0].DeadMan = 30*sec, 5*sec, 7*sec
-	cfg.VIPs[0].HostCheck.Misses = config.DefaultHostCheckMisses
-	return cfg
-}
+func shippedConfig() config.Config { return plainConfig(1) }
 
-// quick gives the addresses the quick host check, for a script that depends on the time of the takeover.
-func quick(cfg config.Config) config.Config {
-	for i := range cfg.VIPs {
-		cfg.VIPs[i].HostCheck = quickHostCheck
-	}
-	return cfg
-}
+// tolerated is the pause that the default host check bears. Each takeover from a dead host waits that long.
+const tolerated = config.DefaultHostCheckPause
 
 // shippedFailover is shippedConfig with on_outage = "failover".
 func shippedFailover() config.Config {

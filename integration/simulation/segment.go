@@ -113,14 +113,30 @@ func (s *segment) deliverLater(f *frame, to station) {
 	if destination.isGroup() {
 		destination = everybody
 	}
-	at := s.leaves(f.from).Add(s.net.between(minLatency, maxLatency) + s.net.between(0, s.delay))
+	at := s.leaves(f.from).Add(s.latency(f) + s.net.between(0, s.delay))
 	for _, flow := range []flow{{f.from, own, own}, {f.from, everybody, own}} {
 		if last := s.arrival[flow]; !at.After(last) && (flow.to == destination || s.delay == 0) {
 			at = last.Add(time.Microsecond)
 		}
 	}
 	s.arrival[flow{f.from, destination, own}] = at
-	s.schedule(delivery{at: at, frame: f, to: to})
+	if d := (delivery{at: at, frame: f, to: to}); at.After(time.Now()) {
+		s.schedule(d)
+	} else {
+		s.arrive(d)
+	}
+}
+
+// latency returns how long a frame is under way without a fault. Pings are most of all frames, and each moment at which one
+// arrives costs the simulation a turn. So a ping's answer has all of the round trip, and the same for all hosts.
+func (s *segment) latency(f *frame) time.Duration {
+	switch f.operation {
+	case opPing:
+		return 0
+	case opPingReply:
+		return maxLatency
+	}
+	return s.net.between(minLatency, maxLatency)
 }
 
 // connected reports whether frames from one station reach another.

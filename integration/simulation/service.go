@@ -14,20 +14,27 @@ import (
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
-// web and store are the services behind the addresses, and the checks that ask for them.
-// web counts at once, store only if several runs agree.
-var (
-	web   = config.Check{Name: "web", Service: "web", Interval: sec, Timeout: 500 * ms, Rise: 1, Fall: 1}
-	store = config.Check{Name: "store", Service: "store", Interval: 500 * ms, Timeout: 200 * ms, Rise: 2, Fall: 3}
-)
+// web and store are the checks of the services behind the addresses. Consul checks web, so it counts at once. A command checks
+// store, which counts only if several runs agree.
+var web, store = shipped.Checks[0], shipped.Checks[1]
 
 // probeProgram is the program of a local check. Its argument is the service.
 const probeProgram = "probe"
 
 // locally returns a check that tests the same service by a command, and so needs no Consul agent.
 func locally(c config.Check) config.Check {
-	c.Command, c.Service = []string{probeProgram, c.Service}, ""
-	return c
+	local := store
+	local.Name, local.Command = c.Name, []string{probeProgram, serviceOf(c)}
+	return local
+}
+
+// tuned returns a check with timings of an operator's own. That of store then asks Consul, because it bears a hiccup anyway.
+func tuned(c config.Check) config.Check {
+	if c.Name == web.Name {
+		c.Timeout, c.Rise, c.Fall = 500*ms, 1, 1
+		return c
+	}
+	return config.Check{Name: c.Name, Service: serviceOf(c), Interval: 500 * ms, Timeout: 200 * ms, Rise: 2, Fall: 3}
 }
 
 func isLocal(c config.Check) bool { return c.Service == "" }
@@ -40,12 +47,10 @@ func serviceOf(c config.Check) string {
 	return c.Service
 }
 
-// drawLocalChecks makes each check a local one in half of the clusters.
-func drawLocalChecks(draw *rand.Rand, cfg *config.Config) {
-	for i, c := range cfg.Checks {
-		if draw.IntN(2) == 0 {
-			cfg.Checks[i] = locally(c)
-		}
+// drawLocalCheck lets a command check web in a third of the clusters.
+func drawLocalCheck(draw *rand.Rand, cfg *config.Config) {
+	if draw.IntN(3) == 0 {
+		cfg.Checks[0] = locally(web)
 	}
 }
 
@@ -89,6 +94,9 @@ func (s services) ServiceInstances(ctx context.Context, service string) ([]consu
 	if h.reloading > 0 {
 		return nil, nil
 	}
+	if h.warns(service) {
+		return []consul.ServiceInstance{{ID: service, Checks: 1, Reason: "its check is warning", Warning: true}}, nil
+	}
 	return []consul.ServiceInstance{{ID: service, Checks: 1, Reason: h.failure(service)}}, nil
 }
 
@@ -117,21 +125,35 @@ func (h *host) ownChecks(addr netip.Addr) []config.Check {
 	return slices.DeleteFunc(slices.Clone(h.config.Checks), func(c config.Check) bool { return !slices.Contains(v.Require, c.Name) })
 }
 
-// checkedServices returns the services that the host's own checks test for an address. Call it with the mutex held.
-func (h *host) checkedServices(addr netip.Addr) (services []string) {
+// A probing is how a check looks at a service. It sees failures, and if it asks Consul warnings too.
+type probing struct {
+	service string
+	consul  bool
+}
+
+var allProbings = []probing{{web.Name, false}, {web.Name, true}, {store.Name, false}, {store.Name, true}}
+
+// probings returns what decides the host's fitness for an address. Call it with the mutex held.
+func (h *host) probings(addr netip.Addr) (all []probing) {
 	for _, c := range h.ownChecks(addr) {
-		services = append(services, serviceOf(c))
+		all = append(all, probing{serviceOf(c), !isLocal(c)})
 	}
-	return services
+	if v, _ := h.vip(addr); v.Service != "" && slices.Contains(v.Require, web.Name) {
+		all = append(all, h.pooledProbing())
+	}
+	return all
+}
+
+// A health is the state of a service, as a check sees it.
+type health struct{ dead, warns, absent bool }
+
+// health returns the state of a service of the host. Call it with the mutex held.
+func (h *host) health(a probing) health {
+	return health{dead: h.failure(a.service) != "", warns: a.consul && h.warns(a.service)}
 }
 
 // asksConsul reports whether the host needs its Consul agent to know that it is fit for an address. Call it with the mutex held.
 func (h *host) asksConsul(addr netip.Addr) bool {
 	v, _ := h.vip(addr)
 	return v.Service != "" || slices.ContainsFunc(h.ownChecks(addr), func(c config.Check) bool { return !isLocal(c) })
-}
-
-// probes reports whether a local check of the host tests a service. Call it with the mutex held.
-func (h *host) probes(service string) bool {
-	return slices.ContainsFunc(h.config.Checks, func(c config.Check) bool { return isLocal(c) && serviceOf(c) == service })
 }

@@ -136,13 +136,13 @@ func TestSilentKeeperIsAskedOnceForAllAddresses(t *testing.T) {
 	})
 }
 
-// The first dead host stays in the record as a keeper. Only "keep" has to wait for its silence again, which takes half a second.
+// The first dead host stays in the record as a keeper. Only "keep" has to wait for its silence again, which takes a second.
 func TestSilentKeeperAndASecondDeadHost(t *testing.T) {
-	for bound, cfg := range map[time.Duration]func() config.Config{800 * ms: shippedKeep, 300 * ms: shippedFailover} {
+	for bound, cfg := range map[time.Duration]func() config.Config{2*tolerated + 400*ms: shippedKeep, tolerated + 100*ms: shippedFailover} {
 		inVariants(t, 1, func(t *testing.T, seed uint64) {
-			s := newScript(t, seed, quick(cfg()), 4)
+			s := newScript(t, seed, cfg(), 4)
 			s.perform(func() {
-				defer s.replacedWithin(300 * ms)()
+				defer s.replacedWithin(tolerated + 100*ms)()
 				time.Sleep(time.Minute)
 				defer s.replacedWithin(bound)()
 			})

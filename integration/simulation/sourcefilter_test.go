@@ -25,12 +25,12 @@ func (s script) movesWithin(limit time.Duration, cause func(*cluster, fault) fun
 func (s script) failsOverAsUsual() {
 	s.movesWithin(20*ms, drain)
 	s.movesWithin(20*ms, forLong(kill))
-	s.replacedWithin(300 * ms)()
+	s.replacedWithin(tolerated + 100*ms)()
 }
 
 func TestBehindASourceFilter(t *testing.T) {
 	inEachMode(t, 1, func(t *testing.T, seed uint64, cfg config.Config) {
-		s := newScript(t, seed, quick(cfg), 3)
+		s := newScript(t, seed, cfg, 3)
 		s.behind(filtersSources)
 		s.perform(func() {
 			time.Sleep(20 * sec) // the standbys check the network
@@ -68,7 +68,7 @@ func TestSourceFilterIsAddedLater(t *testing.T) {
 func TestProxyARPWithoutASourceFilter(t *testing.T) {
 	proxies := []int{1, 3}
 	inVariants(t, len(proxies), func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, quick(shippedFailover()), 3)
+		s := newScript(t, seed, shippedFailover(), 3)
 		for _, h := range s.hosts[:proxies[seed]] {
 			h.kernel.proxyARP = true
 		}

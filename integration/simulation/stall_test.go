@@ -22,7 +22,6 @@ func inEachMode(t *testing.T, variants int, test func(t *testing.T, seed uint64,
 					cfg := shippedConfig()
 					v := &cfg.VIPs[0]
 					v.Prefix, v.OnOutage = netip.PrefixFrom(addr, addr.BitLen()), config.OnOutage(mode)
-					v.HostCheck = config.HostCheck{Interval: 100 * ms, Misses: config.DefaultMisses(100 * ms)}
 					test(t, seed, cfg)
 				})
 			})
@@ -128,25 +127,25 @@ func TestReplacedOwnerReturnsUnderTheCap(t *testing.T) {
 	})
 }
 
-// Behind this switch a keeper hears no announcement, and its probes find nobody. The hold deadline is at about 9 s.
+// Behind this switch a keeper hears no announcement, and its probes find nobody. The hold deadline is at about 29 s.
 func TestReplacedOwnerWithKeepReturns(t *testing.T) {
 	for name, tt := range map[string]struct {
 		maxARPRate  int
 		cut, within time.Duration
 	}{
-		"unnoticed":                   {0, 400 * ms, 1500 * ms},
+		"unnoticed":                   {0, tolerated + 200*ms, 1500 * ms},
 		"capped, unnoticed":           {15, 3 * sec, 15 * sec},
-		"capped, before the deadline": {15, 7 * sec, 3 * sec},
-		"capped, after the deadline":  {15, 10 * sec, 0},
+		"capped, before the deadline": {15, config.DefaultSessionTTL - 3*sec, 3 * sec},
+		"capped, after the deadline":  {15, config.DefaultSessionTTL, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVariants(t, 2, func(t *testing.T, seed uint64) {
 				cfg := plainConfig(4)
-				cfg.MaxARPRate, cfg.Consul.SessionTTL, cfg.Consul.CheckTTL = tt.maxARPRate, 10*sec, 5*sec
+				cfg.MaxARPRate = tt.maxARPRate
 				cfg.VIPs[1].Prefix = netip.PrefixFrom(newOwnAddrs(50).v6, 128)
 				for i := range cfg.VIPs {
 					v := &cfg.VIPs[i]
-					v.Group, v.OnOutage, v.DeadMan = "g", config.OutageKeep, 7*sec
+					v.Group, v.OnOutage = "g", config.OutageKeep
 				}
 				s := newScript(t, seed, cfg, 3)
 				s.behind(dropsProbes)
@@ -240,7 +239,7 @@ func TestSwitchStallsWithOtherSettings(t *testing.T) {
 	}{
 		"strict":         {1, 0, func(v *config.VIP) { v.Takeover = config.TakeoverStrict }, 500 * ms},
 		"group":          {3, 0, func(v *config.VIP) { v.Group, v.OnOutage = "g", config.OutageFailover }, 500 * ms},
-		"preempt":        {4, 0, func(v *config.VIP) { v.PreemptDelay = sec }, 500 * ms},
+		"preempt":        {4, 0, func(v *config.VIP) { v.PreemptDelay = config.DefaultPreemptDelay }, 500 * ms},
 		"max_arp_rate":   {2, 15, func(*config.VIP) {}, 10 * sec},
 		"many addresses": {120, 0, func(v *config.VIP) { v.Group = "g" }, sec},
 	} {
@@ -250,7 +249,7 @@ func TestSwitchStallsWithOtherSettings(t *testing.T) {
 			}
 			inVariants(t, 1, func(t *testing.T, seed uint64) {
 				cfg := plainConfig(tt.addrs)
-				cfg.Consul, cfg.MaxARPRate = shippedConfig().Consul, tt.maxARPRate
+				cfg.MaxARPRate = tt.maxARPRate
 				for i := range cfg.VIPs {
 					tt.change(&cfg.VIPs[i])
 				}

@@ -102,7 +102,7 @@ func TestDeletedKeyAndANewInterfaceBehindASwitch(t *testing.T) {
 // The switch answers the successor's probes in the name of the dead owner.
 func TestSwitchAnswersForADeadOwner(t *testing.T) {
 	lineupSetting{failover: true, suppression: answersProbes}.inEachFamily(t, 3, func(t *testing.T, l lineup) {
-		defer l.replacedWithin(1200 * ms)()
+		defer l.replacedWithin(2*tolerated + 400*ms)()
 		time.Sleep(sec)
 		assert.NotZero(t, strings.Count(l.log.String(), "the switch answers"))
 	})
@@ -111,7 +111,7 @@ func TestSwitchAnswersForADeadOwner(t *testing.T) {
 // A process that has never met the gateway takes the switch's answers for those of a witness.
 func TestSwitchAnswersForADeadGateway(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 2)
+		s := newScript(t, seed, checkedConfig(1), 2)
 		s.nuisances = nuisances{deadGateway}
 		s.behind(answersProbes)
 		s.perform(func() {
@@ -129,8 +129,8 @@ func TestSwitchAnswersForADeadGateway(t *testing.T) {
 // The standbys go on asking for their gateway, and the switch answers. That must not pass for the dead owner's life.
 func TestSwitchAnswersForAnOwnerThatWasTheGateway(t *testing.T) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		s := newScript(t, seed, cheapConfig(1), 3)
-		s.base.VIPs[0].HostCheck.Misses = 10 // the silence outlasts the time between two questions
+		s := newScript(t, seed, checkedConfig(1), 3)
+		s.base.VIPs[0].HostCheck = config.HostCheck{Interval: 400 * ms, Misses: 10} // the silence outlasts the time between two questions
 		withFailover(s)
 		withoutGateway(s)
 		s.behind(answersProbes)
@@ -163,7 +163,7 @@ func TestTwoKeepersMeetBehindASwitch(t *testing.T) {
 
 func twoKeepersMeet(t *testing.T, maxARPRate int, takeover time.Duration) {
 	inVariants(t, 1, func(t *testing.T, seed uint64) {
-		cfg := cheapConfig(1)
+		cfg := checkedConfig(1)
 		cfg.MaxARPRate = maxARPRate
 		cfg.VIPs[0].OnOutage = config.OutageKeep
 		s := newScript(t, seed, cfg, 2)

@@ -17,7 +17,7 @@ func behindEachSwitch(t *testing.T, test func(*testing.T, script)) {
 		for family, addr := range map[string]netip.Addr{"IPv4": newOwnAddrs(50).v4, "IPv6": newOwnAddrs(50).v6} {
 			t.Run(name+" "+family, func(t *testing.T) {
 				inVariants(t, 2, func(t *testing.T, seed uint64) {
-					cfg := quick(shippedFailover())
+					cfg := shippedFailover()
 					cfg.VIPs[0].Prefix = netip.PrefixFrom(addr, addr.BitLen())
 					s := newScript(t, seed, cfg, 3)
 					s.behind(kind)
@@ -40,9 +40,9 @@ func TestSwitchAndDeathsDuringAnOutage(t *testing.T) {
 		}
 		assert.True(t, eventually(time.Minute, s.ownerHoldsLock))
 		assert.Equal(t, 2, moves())
-		limit := 600 * ms
+		limit := tolerated + 400*ms
 		if s.net.segment.suppression == answersProbes && s.addr.Is4() { // the switch's answer looks like the owner's, and costs a silence
-			limit = 800 * ms
+			limit += tolerated
 		}
 		assert.Less(t, gap(), limit)
 	})

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -82,6 +83,8 @@ func (c *cluster) wrongMember(h *host, m kv.Member, excused func(netip.Addr) boo
 			return fmt.Sprintf("%s has priority %d for %s, not %d", h.name, priority, name, wanted)
 		case m.IsUnfit(name) == fit && !excused(v.Addr()):
 			return fmt.Sprintf("%s says that it is fit for %s: %t", h.name, name, !fit)
+		case fit && slices.Contains(slices.Concat(slices.Collect(maps.Values(m.Warning))...), name) != h.warnsFor(v.Addr()) && !excused(v.Addr()):
+			return fmt.Sprintf("%s says that it has a warning for %s: %t", h.name, name, !h.warnsFor(v.Addr()))
 		case slices.Contains(m.Flapping, name) && !h.mayFlap(v.Addr()):
 			return fmt.Sprintf("%s says that it is flapping for %s", h.name, name)
 		}
@@ -119,7 +122,7 @@ func (c *cluster) wrongOwner(addr netip.Addr, members map[string]kv.Member) stri
 	case len(w.willing) == 0 && !slices.Contains(w.able, owner):
 		return fmt.Sprintf("%s has %s, which it must not have", owner.name, addr)
 	}
-	return c.apart(addr, owner, w) + c.wrongRank(addr, owner, w, members) + c.wrongHooks(addr, owner)
+	return c.apart(addr, owner, w) + c.wrongWarning(addr, owner, w) + c.wrongRank(addr, owner, w, members) + c.wrongHooks(addr, owner)
 }
 
 // wanted is where an address may be.
@@ -177,6 +180,22 @@ func (c *cluster) wanted(addr netip.Addr) (w wanted) {
 		w.willing, w.staying = fit, nil
 	}
 	return w
+}
+
+// wrongWarning says that the owner has a warning although another host passes, or nothing. A host may keep an address that has
+// come back to it from another warning.
+func (c *cluster) wrongWarning(addr netip.Addr, owner *host, w wanted) string {
+	sentBack := slices.ContainsFunc(c.groupOf(addr), func(one netip.Addr) bool { return c.ledger.custodyOf(c.lockOf(one)).sentBack })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	passing := slices.IndexFunc(w.willing, func(h *host) bool {
+		v, _ := h.vip(addr)
+		return h.isFit(v) && !h.warnsFor(addr)
+	})
+	if passing < 0 || sentBack || !owner.warnsFor(addr) || !slices.Contains(w.willing, owner) {
+		return ""
+	}
+	return fmt.Sprintf("%s has %s despite a warning, and %s passes", owner.name, addr, w.willing[passing].name)
 }
 
 // wrongRank says that another host comes before the owner, which hands its addresses over
