@@ -12,9 +12,21 @@ var rareOptions = map[string]string{
 var availabilityMutations = []mutation{
 	{
 		"a check says that it flaps after one failure",
-		"internal/system/health/tally.go",
+		"internal/system/health/flaps.go",
 		"flapThreshold = 6", "flapThreshold = 2",
 		"says that it is flapping", "^service dies$",
+	},
+	{
+		"an address leaves each host whose service its load overwhelms",
+		"internal/agent/vip/ownload.go",
+		"return l.sentBack && l.warns", "return false",
+		"does not come to rest", "TestAnOverloadedAddressRestsAfterOneRound",
+	},
+	{
+		"the service of a pool never flaps",
+		"internal/agent/discovery/flaps.go",
+		"g.Flapping = all[addr].Flapping() || groups[g.Group]", "g.Flapping = false",
+		"does not come to rest", "TestPreemptWaitsForAServiceThatWavers",
 	},
 	{
 		"the watchdog counts a keeper's address as working",

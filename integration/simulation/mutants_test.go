@@ -156,8 +156,8 @@ var serviceMutations = []mutation{
 	},
 	{
 		"no check ever counts as flapping",
-		"internal/system/health/tally.go",
-		"t.flapping = true", "t.flapping = false",
+		"internal/system/health/flaps.go",
+		"return f.fit.flapping || f.passing.flapping", "return false",
 		"whose service is in a crash loop", "^services flap$",
 	},
 	{
