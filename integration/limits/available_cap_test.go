@@ -76,7 +76,7 @@ func TestCapBesideAStranger(t *testing.T) {
 	t.Parallel()
 	s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	h1, h2 := s.Servers[0], s.Servers[1]
-	c := scene.Config{Env: scene.Capped.Env, SessionTTL: scene.DefaultSessionTTL}
+	c := scene.Config{Env: scene.Capped.Env}
 	var procs []*lab.Process
 	for _, h := range []*lab.Host{h1, h2} {
 		procs = append(procs, s.Services.StartPool(h, c))

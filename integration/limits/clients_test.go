@@ -15,7 +15,7 @@ import (
 
 const (
 	// crowdFor is how long each crowd stays: longer than the owner's check lasts.
-	crowdFor = scene.DefaultCheckTTL + time.Second
+	crowdFor = scene.CheckTTL + time.Second
 	// checkTimeout is that of the jobs' readiness check.
 	checkTimeout = 2 * time.Second
 )
@@ -41,9 +41,9 @@ func bearsCrowds(t *testing.T, n int) {
 	group := newCgroup(t, lab.MemoryLimit(basicMemory+int64(n)*eachMemory))
 	s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), time.Duration(n)*5*time.Millisecond, manyAddrs(n)...)
 	h := s.Servers[0]
-	owner := s.StartAs(h, lab.Command{Args: group.Args(s.ConsulVIP, "agent", "-config="+s.Configure(h, s.HTTP.Listening()+s.HCL(forMany)))})
+	owner := s.StartAs(h, lab.Command{Args: group.Args(s.ConsulVIP, "agent", "-config="+s.Configure(h, s.HTTP.Listening()+s.HCL(scene.Config{})))})
 	s.AwaitWithin(scene.Soon+time.Duration(n)*eachUp, allUp(s, []*lab.Process{owner}))
-	standby := s.Start(s.Servers[1], forMany)
+	standby := s.Start(s.Servers[1], scene.Config{})
 	s.Await(s.Store.AllContend(standby.Host))
 	var crowds []crowd
 	for _, path := range growing {

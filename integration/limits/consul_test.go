@@ -20,15 +20,12 @@ func TestConsulSlow(t *testing.T) {
 			t.Parallel()
 			s := scene.New(t)
 			h1, h2 := s.Servers[0], s.Servers[1]
-			f, c := s.Faults.Front(h1), s.Faults.ViaFront()
-			c.Consul += "\n  check_ttl = \"5s\"" // the default
-			// With the shortest TTL, the reads that time out before one gets its 2 s leave no margin.
-			c.SessionTTL, c.DeadMan = scene.SessionTTL+scene.Slack, scene.LongDeadMan
-			owner := s.StartOn(c, h1)[0]
+			f := s.Faults.Front(h1)
+			owner := s.StartOn(s.Faults.ViaFront(), h1)[0]
 			s.StartStandby(h2, scene.Config{})
 			ownership := s.Ownership(owner)
 			disturb(f)
-			s.Pass(c.SessionTTL + scene.Slack)
+			s.Pass(scene.SessionTTL + scene.Slack)
 			ownership.Unbroken()
 			s.Stop(owner)
 			s.Await(s.OwnedBy(h2))

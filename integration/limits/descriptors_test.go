@@ -35,10 +35,11 @@ func TestNoDescriptorsLeft(t *testing.T) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "GET /events HTTP/1.1\r\nHost: h1\r\n\r\n") // it may have been refused
 	}
-	for range 3 {
+	const cuts = 3 // in a time that outlasts the hold deadline
+	for range cuts {
 		s.NoError(front.Close())
 		front = s.Faults.Front(h1)
-		s.Pass(scene.HoldTime / 2)
+		s.Pass((scene.HoldTime + scene.Slack) / cuts)
 	}
 	ownership.Unbroken()
 	s.Stop(owner)

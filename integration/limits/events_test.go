@@ -21,7 +21,7 @@ func TestKernelEventsLost(t *testing.T) {
 	s := scene.New(t)
 	h1 := s.Servers[0]
 	// The session and the address outlast the time for which the owner stands still, which is over a minute on a busy machine.
-	c := scene.Config{SessionTTL: 10 * time.Minute, DeadMan: 5 * time.Minute, Consul: "  check_ttl = \"0s\""}
+	c := scene.Config{Consul: "session_ttl = \"10m\"\ncheck_ttl = \"0s\"", VIP: `dead_man = "5m"`}
 	owner := s.StartOn(c, h1, s.Servers[1])[0]
 	s.Faults.Freeze(owner)
 	began := time.Now()

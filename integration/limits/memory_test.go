@@ -24,7 +24,7 @@ func TestLittleMemory(t *testing.T) {
 		group := newCgroup(t, lab.MemoryLimit(basicMemory+thousand*eachMemory))
 		s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), thousand*5*time.Millisecond, manyAddrs(thousand)...)
 		h := s.Servers[0]
-		file := s.Configure(h, s.HTTP.Listening()+s.HCL(forMany))
+		file := s.Configure(h, s.HTTP.Listening()+s.HCL(scene.Config{}))
 		p := s.StartAs(h, lab.Command{Args: group.Args(s.ConsulVIP, "agent", "-config="+file)})
 		s.AwaitWithin(scene.Soon+thousand*eachUp, allUp(s, []*lab.Process{p}))
 		for _, path := range []string{"/", "/metrics", "/v1/status"} {

@@ -19,9 +19,8 @@ const (
 	eachUp = 100 * time.Millisecond
 )
 
-// forMany is the configuration of the tests with a thousand addresses: an operator's. Their start keeps both processors
-// busy for seconds, and beside other labs the short times of the other tests would end the sessions.
-var forMany = scene.Config{SessionTTL: scene.DefaultSessionTTL, DeadMan: scene.ByDefault.DeadMan, Consul: scene.ByDefault.Consul, Env: []string{scene.Restartable}}
+// restartable is the configuration of an instance whose next process can adopt its addresses.
+var restartable = scene.Config{Env: []string{scene.Restartable}}
 
 // TestThousandsOfAddresses starts three instances at once with many addresses. All come
 // up, however long it takes, and no process ends. Then one is restarted and one is killed, and the next processes adopt
@@ -34,7 +33,7 @@ func TestThousandsOfAddresses(t *testing.T) {
 		began := time.Now()
 		var procs []*lab.Process
 		for _, h := range s.Servers {
-			procs = append(procs, s.Start(h, forMany))
+			procs = append(procs, s.Start(h, restartable))
 		}
 		s.AwaitWithin(scene.Soon+time.Duration(n)*eachUp, allUp(s, procs))
 		t.Logf("%d addresses up after %v: %v", n, time.Since(began), spread(s))
@@ -59,9 +58,9 @@ func adopts(s *scene.Scene, old *lab.Process, signal syscall.Signal) *lab.Proces
 	s.Signal(old, signal)
 	s.Await(scene.Ended(old))
 	began := time.Now() // the check has been refreshed until now
-	p := s.Start(old.Host, forMany)
+	p := s.Start(old.Host, restartable)
 	adopted := func() int { return strings.Count(p.String(), `"reason":"address adopted"`) }
-	for adopted() < share && time.Since(began) < scene.DefaultCheckTTL {
+	for adopted() < share && time.Since(began) < scene.CheckTTL {
 		s.Pass(100 * time.Millisecond)
 	}
 	if adopted() < share {
@@ -75,7 +74,7 @@ func adopts(s *scene.Scene, old *lab.Process, signal syscall.Signal) *lab.Proces
 func stayUp(s *scene.Scene, procs []*lab.Process) {
 	s.T.Helper()
 	began := time.Now()
-	s.Pass(forMany.DeadMan + scene.Calm)
+	s.Pass(scene.DeadMan + scene.Calm)
 	keptSessions(s, procs)
 	if seen := s.Addresses.AllBound().Seen(); seen != nil {
 		s.Missed(fmt.Sprintf("a refresh of every address, not %v,", seen), began, time.Now())
@@ -90,7 +89,7 @@ func keptSessions(s *scene.Scene, procs []*lab.Process) {
 			s.Exits(p, 4, 0)
 			entries := p.Entries()
 			end := entries[len(entries)-1].Time()
-			s.Missed(p.Host.Name+" to keep its session", end.Add(-scene.DefaultCheckTTL-scene.StopTime), end)
+			s.Missed(p.Host.Name+" to keep its session", end.Add(-scene.CheckTTL-scene.StopTime), end)
 		}
 	}
 }

@@ -121,7 +121,7 @@ func testDoctorBindAddr(s *scene.Scene) {
 	s.NoError(consul.Start())
 	s.ConsulReady()
 
-	owner := s.StartOn(scene.Config{SessionTTL: 2 * time.Minute}, h)[0]
+	owner := s.StartOn(scene.Config{}, h)[0]
 	s.Await(scene.Mentions(owner, "Consul may not start again"))
 	fix := s.CLI.Found(s.CLI.Doctor(h), "consul-bind", "problem").Fix
 	s.NoError(consul.Stop(s.T.Context()))
@@ -154,7 +154,7 @@ func TestDoctorOnBrokenHosts(t *testing.T) {
 	const secret = "hunter2"
 	up, ran := filepath.Join(t.TempDir(), "up"), filepath.Join(t.TempDir(), "ran")
 	blocks := func(h *lab.Host, check, hook, vip string) string {
-		return fmt.Sprintf("socket = %q\ncheck \"web\" {\n%s\nrise = 1\n}\nhook \"tell\" {\non = [\"acquired\"]\ncommand = [%q, %q]\n}\n",
+		return fmt.Sprintf("socket = %q\ncheck \"web\" {\n%s\n}\nhook \"tell\" {\non = [\"acquired\"]\ncommand = [%q, %q]\n}\n",
 			s.CLI.SocketOf(h), check, hook, ran) + s.HCL(scene.Config{VIP: vip})
 	}
 	web := fmt.Sprintf(`command = ["sh", "-c", "test -e %s", %q]`, up, secret)

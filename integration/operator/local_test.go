@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -34,7 +33,7 @@ func localIs(s *scene.Scene, h *lab.Host, expected string, test func(scene.Local
 func TestLocalStatus(t *testing.T) {
 	s := scene.New(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
-	c := scene.Config{SessionTTL: 30 * time.Second, DeadMan: scene.LongDeadMan, VIP: scene.RequireWeb}
+	c := scene.Config{VIP: scene.RequireWeb}
 	s.Services.Web(h1, http.StatusOK)
 	s.Services.Web(h2, http.StatusOK)
 	owner := startLocal(s, h1, c)

@@ -146,11 +146,11 @@ func TestMoveWithoutTarget(t *testing.T) {
 	s.Traffic.Seen(h1, next)
 }
 
-// TestMoveTimesOut moves from a node whose process is frozen. The long lifetime
-// and the lack of a check keep the owner in its place until the command has given up.
+// TestMoveTimesOut moves from a node whose process is frozen. The command gives up before the owner's
+// check expires.
 func TestMoveTimesOut(t *testing.T) {
 	s := scene.New(t)
-	procs := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Consul: `  check_ttl = "0s"`})
+	procs := s.StartAll(scene.Config{})
 	h1, h2 := procs[0].Host, procs[1].Host
 	s.Faults.Freeze(procs[0])
 	r := s.CLI.Fail(h2, "move", s.VIP.String(), "-pin", "-to="+h2.Name, "-timeout=1s")

@@ -21,7 +21,7 @@ func TestReload(t *testing.T) {
 	kept, dropped, tuned, added := scene.Addr(10, 77, 7, 1), scene.Addr(10, 77, 7, 2), scene.Addr(10, 77, 7, 3), scene.Addr(10, 77, 7, 4)
 	s := scene.NewOf(t, scene.EveryAddress, kept, dropped, tuned, added)
 	h1, h2 := s.Servers[0], s.Servers[1]
-	quiet := scene.Block(kept, `dead_man = "5s"`, `announce { interval = "1h" }`)
+	quiet := scene.Block(kept, `announce { interval = "1h" }`) // so that only the reload could cause a frame
 	before := s.Head(scene.Config{}) + quiet + scene.Block(dropped) + scene.Block(tuned)
 	p := s.StartFrom(h1, s.Configure(h1, before))
 	s.Await(s.Addresses.AllOn(h1, kept, dropped, tuned))
@@ -71,7 +71,7 @@ func TestReloadRefused(t *testing.T) {
 	p := s.StartOn(scene.Config{}, s.Servers[0])[0]
 	ownership, index := s.Ownership(p), s.Store.Index(s.VIP)
 	for i, wrong := range []struct{ hcl, complaint string }{
-		{scene.Block(s.VIP, "priorty = 7"), `:11:1: Error: Unsupported argument`},
+		{scene.Block(s.VIP, "priorty = 7"), `:9:1: Error: Unsupported argument`},
 		{scene.Block(s.VIP, "priority = 7") + scene.Block(scene.Addr(10, 77, 7, 9), `interface = "eth9"`), `no such interface: "eth9"`},
 		{scene.Block(scene.Addr(10, 9, 0, 1)), "this host could serve no address"},
 	} {

@@ -118,12 +118,12 @@ func TestSecretsStayOnTheHost(t *testing.T) {
 	for i, f := range append(failingRequests(s, h), failingCommands...) {
 		vip := scene.Addr(192, 0, 2, byte(1+i))
 		reasons[vip] = f.reason
-		hcl += fmt.Sprintf("check \"c%d\" {\n%s\nrise = 1\n}\n", i, f.lines) + scene.Block(vip, "bind = false", fmt.Sprintf(`require = ["c%d"]`, i))
+		hcl += fmt.Sprintf("check \"c%d\" {\n%s\n}\n", i, f.lines) + scene.Block(vip, "bind = false", fmt.Sprintf(`require = ["c%d"]`, i))
 	}
 	for i, f := range failingCommands {
 		vip := scene.Addr(192, 0, 2, byte(101+i))
 		reasons[vip] = f.reason
-		hcl += fmt.Sprintf("hook \"h%d\" {\n%s\non = [\"acquired\"]\nvips = [%q]\ntimeout = \"1s\"\n}\n", i, f.lines, vip) + scene.Block(vip, "bind = false")
+		hcl += fmt.Sprintf("hook \"h%d\" {\n%s\non = [\"acquired\"]\nvips = [%q]\n}\n", i, f.lines, vip) + scene.Block(vip, "bind = false")
 	}
 	p := s.StartFrom(h, s.Configure(h, hcl))
 	for vip, reason := range reasons {

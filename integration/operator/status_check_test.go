@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -26,7 +27,7 @@ func (s checkedScene) mend(h *lab.Host)        { s.NoError(os.Remove(s.file(h)))
 func (s checkedScene) start(h *lab.Host) *lab.Process {
 	c := s.config
 	c.VIP += "\nrequire = [\"up\"]"
-	check := fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"!\", \"-e\", %q]\ninterval = \"200ms\"\ntimeout = \"5s\"\n}\n", s.file(h))
+	check := fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"!\", \"-e\", %q]\n}\n", s.file(h))
 	return s.StartFrom(h, s.Configure(h, s.HCL(c)+check), c.Env...)
 }
 
@@ -74,8 +75,7 @@ func TestStatusFailsOnADeadService(t *testing.T) {
 func TestStatusGivesNoFalseAlarm(t *testing.T) {
 	t.Parallel()
 	scene.Tries(t, func(t *testing.T) {
-		s := checkedScene{scene.New(t), scene.ByDefault}
-		s.config.VIP, s.config.Env = `when_none_fit = "release"`, []string{scene.Restartable}
+		s := checkedScene{scene.New(t), scene.Config{VIP: `when_none_fit = "release"`, Env: []string{scene.Restartable}}}
 		primary, replica := s.Servers[0], s.Servers[1]
 		s.fail(replica)
 		agent := s.start(primary)
@@ -85,7 +85,7 @@ func TestStatusGivesNoFalseAlarm(t *testing.T) {
 
 		for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
 			agent = s.Replace(agent, signal, func() *lab.Process { return s.start(primary) })
-			for began := time.Now(); time.Since(began) < 2*time.Second; { // in which the check runs `rise` times
+			for began := time.Now(); time.Since(began) < (config.DefaultRise+1)*config.DefaultCheckInterval; {
 				out, err := s.CLI.RunPastStalls(replica, lab.Command{Args: []string{s.ConsulVIP, "status", "-prefix=" + s.Name}})
 				s.NoError(err, "after %v: %s", signal, out)
 			}

@@ -175,5 +175,5 @@ func TestManyEventStreams(t *testing.T) {
 	s.Running(owner)
 	s.Pass(2 * scene.DeadMan)
 	s.Owns(h1)
-	s.Less(s.Pinger.Report().Longest().Length(), scene.DeadMan, "the address was always served")
+	s.Traffic.NoLongGap()
 }

@@ -95,8 +95,8 @@ func TestAddressInUse(t *testing.T) {
 		t.Cleanup(leave)
 
 		began := time.Now()
-		s.Start(h, scene.Config{SessionTTL: 2 * time.Minute})
-		s.Await(s.CLI.NoteSays(h, "another machine answers for the address, with the MAC "+stranger.MAC.String()))
+		s.Start(h, scene.Config{})
+		s.AwaitWithin(scene.SessionTTL/2, s.CLI.NoteSays(h, "another machine answers for the address, with the MAC "+stranger.MAC.String()))
 		t.Logf("named %v after the start", time.Since(began))
 		s.Contains(s.CLI.Fail(h, "status").Stderr, "no owner")
 		s.Contains(s.CLI.Found(s.CLI.Doctor(h), "owners", "problem").Found, stranger.MAC.String())

@@ -37,11 +37,11 @@ func TestAgentRestart(t *testing.T) {
 			t.Parallel()
 			scene.Tries(t, func(t *testing.T) {
 				s := scene.NewWithClients(t)
-				procs := s.StartOn(scene.ByDefault, s.Servers[i], s.Servers[2])
+				procs := s.StartOn(scene.Config{}, s.Servers[i], s.Servers[2])
 				ownership := s.Ownership(procs[0])
 				for range scene.NumberOf(t, restartsEnv, 1) {
 					restartAgent(s, procs[0].Host, way.end)
-					s.Pass(scene.DefaultCheckTTL + scene.Calm)
+					s.Pass(scene.CheckTTL + scene.Calm)
 					ownership.Unbroken()
 					s.Running(procs...)
 				}
@@ -69,7 +69,7 @@ func restartAgent(s *scene.Scene, h *lab.Host, end func(*lab.ConsulAgent) error)
 	back := time.Now()
 	_ = syscall.Setpriority(syscall.PRIO_PGRP, agent.PID(), 0)
 	s.T.Logf("the agent was away for %v", back.Sub(began))
-	if back.Sub(began) > scene.DefaultCheckTTL-time.Second/2 { // the last refresh may be that old
+	if back.Sub(began) > scene.CheckTTL-time.Second/2 { // the last refresh may be that old
 		s.Missed("Consul to start", began.Add(agentDown), back)
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// inOutageModes runs a test with each value of on_outage, and the default session_ttl.
+// inOutageModes runs a test with each value of on_outage.
 func inOutageModes(t *testing.T, test func(t *testing.T, c scene.Config)) {
 	for _, mode := range []string{"release", "keep"} {
 		t.Run(mode, func(t *testing.T) {
-			test(t, scene.Config{SessionTTL: scene.DefaultSessionTTL, VIP: fmt.Sprintf("on_outage = %q", mode)})
+			test(t, scene.Config{VIP: fmt.Sprintf("on_outage = %q", mode)})
 		})
 	}
 }
@@ -28,13 +28,13 @@ func TestKeepUnderSystemd(t *testing.T) {
 	t.Parallel()
 	s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	h1 := s.Servers[0]
-	b := s.BootShipped(h1, s.HTTP.Listening()+s.HCL(scene.Config{VIP: scene.KeepLine, SessionTTL: scene.DefaultSessionTTL}))
+	b := s.BootShipped(h1, s.HTTP.Listening()+s.HCL(scene.Config{VIP: scene.KeepLine}))
 	s.Await(s.OwnedBy(h1))
-	s.StartStandby(s.Servers[1], scene.Config{VIP: scene.KeepLine, SessionTTL: scene.DefaultSessionTTL})
+	s.StartStandby(s.Servers[1], scene.Config{VIP: scene.KeepLine})
 	pid, events := b.MainPID(), s.Addresses.Monitor(h1)
 
 	revive := s.Faults.KillConsul(s.ConsulServers...)
-	s.Pass(scene.DefaultSessionTTL + 2*lab.WatchdogPeriod)
+	s.Pass(scene.SessionTTL + 2*lab.WatchdogPeriod)
 	s.Equal(pid, b.MainPID(), "the process: %s", b.Journal("warning"))
 	s.Holds(b.Logs("keeping the address"))
 	_, health := s.HTTP.Ask(h1, "/healthz")
@@ -103,10 +103,10 @@ func TestKeepWithTwoHosts(t *testing.T) {
 		s.NoError(h2.Unplug("eth0"))
 		t.Cleanup(func() { s.NoError(h2.Plug("eth0")) })
 		s.NoError(s.InstanceOn(h2).Kill())
-		s.AwaitWithin(scene.DefaultSessionTTL+scene.Slack, s.Addresses.NotOn(h1))
+		s.AwaitWithin(scene.SessionTTL+scene.Slack, s.Addresses.NotOn(h1))
 		served := time.Since(died)
 		t.Logf("the address went after %v", served)
-		s.Greater(served, 2*scene.DefaultSessionTTL/3, "time for which the owner served without Consul")
+		s.Greater(served, 2*scene.SessionTTL/3, "time for which the owner served without Consul")
 	})
 }
 

@@ -34,7 +34,7 @@ func TestPausedWithoutLeader(t *testing.T) {
 		o.Faults.LeaderBack()
 	}
 	t.Logf("Consul had no leader for %v", time.Since(began))
-	owners[0].Pass(scene.SessionTTL)
+	owners[0].Pass(2 * scene.CheckTTL)
 	for _, o := range owners {
 		t.Logf("%s was stopped for %v each time", o.VIP, o.paused)
 		o.ownership.Unbroken()
@@ -54,9 +54,7 @@ type pausedOwner struct {
 // newPausedOwner starts the instances of a scene.
 func newPausedOwner(s *scene.Scene, d time.Duration) *pausedOwner {
 	s.T.Helper()
-	c := scene.ByDefault
-	c.SessionTTL = 30 * time.Second
-	procs := s.StartAll(c)
+	procs := s.StartAll(scene.Config{})
 	return &pausedOwner{s, d, procs, s.Ownership(procs[0])}
 }
 

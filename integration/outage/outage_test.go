@@ -76,37 +76,35 @@ func TestStandbyWaitsForConsul(t *testing.T) {
 	s.Await(s.OwnedBy(h1))
 }
 
-// TestOwnerSurvivesShortOutage has the owner's Consul agent fail for a moment. The
-// long check keeps a slow machine from making it a long one.
+// TestOwnerSurvivesShortOutage has the owner's Consul agent fail for a moment.
 func TestOwnerSurvivesShortOutage(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
-	f, c := s.Faults.Front(h1), s.Faults.ViaFront()
-	c.SessionTTL, c.DeadMan = 2*scene.SessionTTL, 12*time.Second
-	c.Consul += "\n  check_ttl = \"10s\""
-	p := s.StartOn(c, h1)[0]
+	f := s.Faults.Front(h1)
+	p := s.StartOn(s.Faults.ViaFront(), h1)[0]
 	s.StartStandby(h2, scene.Config{})
 	ownership := s.Ownership(p)
 	f.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 	s.Await(replaced(f, 1))
 	f.PassOn()
-	s.Pass(2 * scene.SessionTTL)
+	s.Pass(scene.SessionTTL)
 	ownership.Unbroken()
 	s.Traffic.Seen(h1)
 }
 
 // TestOwnerExpiresInOutage has the owner's Consul agent fail for good. The address
 // stays up until the hold deadline, and the successor waits for it.
-func TestOwnerExpiresInOutage(t *testing.T) { scene.Tries(t, ownerExpiresInOutage) }
+func TestOwnerExpiresInOutage(t *testing.T) {
+	t.Parallel()
+	scene.Tries(t, ownerExpiresInOutage)
+}
 
 func ownerExpiresInOutage(t *testing.T) {
 	s := scene.New(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
 	f := s.Faults.Front(h1)
-	c := s.Faults.ViaFront()
-	c.DeadMan = scene.LongDeadMan
-	p := s.StartOn(c, h1)[0]
+	p := s.StartOn(s.Faults.ViaFront(), h1)[0]
 	s.StartStandby(h2, scene.Config{})
 	f.Answer(http.StatusOK, "text/html", "<html><body>Please log in</body></html>")
 	began := time.Now()
@@ -125,7 +123,7 @@ func TestConsulAgentDies(t *testing.T) { scene.Tries(t, consulAgentDies) }
 
 func consulAgentDies(t *testing.T) {
 	s := scene.New(t)
-	p := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan})[0]
+	p := s.StartAll(scene.Config{})[0]
 	h1 := p.Host
 	s.ConsulServer = s.Cluster.Servers[1]
 	began := time.Now()
@@ -143,7 +141,7 @@ func TestQuorumLost(t *testing.T) { scene.Tries(t, quorumLost) }
 func quorumLost(t *testing.T) {
 	s := scene.New(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
-	procs := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan}, h1, h2, h3)
+	procs := s.StartOn(scene.Config{}, h1, h2, h3)
 	began := time.Now()
 	revive := s.Faults.KillConsul(h2, h3)
 	s.Expires(procs[0])
@@ -173,8 +171,8 @@ func TestConsulRestart(t *testing.T) {
 }
 
 // TestLeaderCrash kills the leader of a cluster with Consul's default timing,
-// which then has no leader for 12 s and more. Nothing may move. The session and the
-// lifetime of the address are longer than that.
+// which then has no leader for 12 s and more. Nothing may move. The session is longer
+// than that.
 func TestLeaderCrash(t *testing.T) {
 	t.Parallel()
 	w := scene.OwnLab(t, lab.ClusterConfig{RaftMultiplier: consulDefault})
@@ -182,14 +180,14 @@ func TestLeaderCrash(t *testing.T) {
 	hosts := s.ByRole("follower")
 	owner := hosts[0]
 	s.ConsulServer = w.Cluster.Of(owner)
-	procs := s.StartOn(scene.Config{SessionTTL: 30 * time.Second, DeadMan: 25 * time.Second}, hosts...)
+	procs := s.StartOn(scene.Config{}, hosts...)
 	ownership := s.Ownership(procs[0])
 
 	s.NoError(leaderOffHost(s, owner).Kill())
 	began := time.Now()
 	s.Faults.LeaderBack()
 	t.Logf("Consul had no leader for %v", time.Since(began))
-	s.Pass(scene.SessionTTL)
+	s.Pass(2 * scene.CheckTTL)
 	ownership.Unbroken()
 	s.Traffic.Seen(owner)
 	s.Running(procs...)

@@ -21,7 +21,7 @@ func TestFailoverThroughAnUpgradeOfConsul(t *testing.T) {
 	hosts := s.Ranked(false)
 	owner := hosts[0]
 	startFailover(s, func(*lab.Host) string {
-		return s.HCL(scene.Config{VIP: failoverLine, SessionTTL: scene.DefaultSessionTTL})
+		return s.HCL(scene.Config{VIP: failoverLine})
 	}, hosts...)
 
 	getsTheLock(s, owner, func() {
@@ -53,7 +53,7 @@ func TestFailoverFromAnOwnerWithoutServers(t *testing.T) {
 	s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	owner := s.Servers[0]
 	startFailover(s, func(*lab.Host) string {
-		return s.HCL(scene.Config{VIP: failoverLine, SessionTTL: scene.DefaultSessionTTL})
+		return s.HCL(scene.Config{VIP: failoverLine})
 	}, s.Servers...)
 
 	s.UseServerBut(owner)

@@ -35,7 +35,7 @@ func TestFailoverBehindASwitchThatAnswersProbes(t *testing.T) {
 	t.Parallel()
 	s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	h1, h2 := s.Servers[0], s.Servers[1]
-	fronts := startBehindFronts(s, scene.Config{VIP: failoverLine, SessionTTL: scene.DefaultSessionTTL}, s.Servers...)
+	fronts := startBehindFronts(s, scene.Config{VIP: failoverLine}, s.Servers...)
 	s.NoError(s.AnswerProbes(t.Context(), s.VIP, h1.MAC))
 
 	s.CLI.Succeed(h1, "release", "-hold", s.VIP.String())

@@ -240,9 +240,7 @@ func testRuleWithdrawn(t *testing.T, s *scene.Access) {
 	keys := rule.FindStringSubmatch(whole)
 	s.Equal("key_prefix", keys[1])
 	policy, token := s.Grant(whole)
-	c := scene.WithToken(token.SecretID)
-	c.SessionTTL = 6 * scene.SessionTTL // for so long an owner serves without seeing its lock
-	p := s.StartOn(c, h1)[0]
+	p := s.StartOn(scene.WithToken(token.SecretID), h1)[0]
 	ownership := s.Ownership(p)
 
 	change(s, policy, strings.Replace(whole, keys[0], "", 1))
@@ -330,14 +328,10 @@ func testTokenReplaced(t *testing.T, s *scene.Access) {
 	session := s.Store.Session()
 	s.NoError(procs[0].Kill())
 	killed := time.Now()
-	s.AwaitWithin(expiry-scene.Slack, s.Store.SessionGone(session))
+	s.AwaitWithin(scene.CheckTTL+2*scene.Slack, s.Store.SessionGone(session)) // long before its TTL
 	t.Logf("the session ended %v after the kill", time.Since(killed))
 	s.AwaitWithin(2*scene.Soon, s.OwnedBy(h2))
 }
-
-// expiry is the time after the last renewal at which Consul ends a session. A failed
-// check ends it before.
-const expiry = 2 * scene.SessionTTL
 
 // testClientCertificate asks Consul by mutual TLS, with and without a certificate.
 func testClientCertificate(t *testing.T, s *scene.Access, certs *lab.Certificates) {

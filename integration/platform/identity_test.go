@@ -120,7 +120,7 @@ func TestNewNodeID(t *testing.T) {
 		s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
 		h1, h2 := s.Servers[0], s.Servers[1]
 		// With a saved state, an owner in this mode restarts without Consul's consent.
-		c := scene.Config{SessionTTL: 2 * time.Minute, VIP: scene.KeepLine, Env: []string{scene.Restartable, "STATE_DIRECTORY=" + t.TempDir()}}
+		c := scene.Config{VIP: scene.KeepLine, Env: []string{scene.Restartable, "STATE_DIRECTORY=" + t.TempDir()}}
 		owner, consul := s.StartOn(c, h1)[0], s.Cluster.Of(h1)
 		s.StartStandby(h2, scene.Config{VIP: scene.KeepLine})
 		first, killed := s.Store.Session(), time.Now()

@@ -14,9 +14,7 @@ import (
 const monitoringGuide = "guides/monitoring.md"
 
 const monitored = `check "answers" {
-  http     = "http://127.0.0.1/"
-  interval = "200ms"
-  timeout  = "5s"
+  http = "http://127.0.0.1/"
 }
 vip "10.77.0.100" { require = ["answers"] }
 http { address = ":9555" }

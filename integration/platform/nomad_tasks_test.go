@@ -90,7 +90,7 @@ func (s tasks) moved(owner *lab.Host, since time.Time) {
 	if took := started.Sub(left); took > scene.RestartWithin {
 		s.StartedLate(took, scene.RestartWithin)
 	}
-	s.Missed("the new task to adopt the address", left, left.Add(scene.DefaultCheckTTL))
+	s.Missed("the new task to adopt the address", left, left.Add(scene.CheckTTL))
 }
 
 // left returns when a task has left its addresses to the next one, which it must have done if Nomad answered in time.

@@ -222,7 +222,7 @@ func (s *jobScene) killed() {
 		if took := started.Sub(killed); took > scene.RestartWithin {
 			s.StartedLate(took, scene.RestartWithin)
 		}
-		s.Missed("the task to be started again, and to adopt its address", killed, killed.Add(scene.DefaultCheckTTL))
+		s.Missed("the task to be started again, and to adopt its address", killed, killed.Add(scene.CheckTTL))
 	}
 	s.Pass(scene.Calm)
 	s.Equal(session, s.Store.Session())

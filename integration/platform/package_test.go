@@ -29,7 +29,7 @@ func installsAndRemoves(t *testing.T) {
 	dpkg(b1, "--install", "/consul-vip.deb")
 	isNewlyInstalled(b1, "disabled")
 	keepsAnotherAgentsSocket(b1)
-	hcl := s.HCL(scene.ByDefault)
+	hcl := s.HCL(scene.Config{})
 	writeEtc(b1, hcl)
 	b1.Does("systemctl", "enable", "--now", scene.Unit)
 	s.Await(s.OwnedBy(b1.Host))

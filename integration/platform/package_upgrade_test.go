@@ -98,14 +98,13 @@ func installsOverARelease(t *testing.T, i installed) {
 	b1, b2 := bootDebian(s, s.Servers[0], packages), bootDebian(s, s.Servers[1], packages)
 	for _, b := range []*scene.System{b1, b2} {
 		f.install(b, "/old")
-		hcl := s.HCL(scene.ByDefault)
+		hcl := s.HCL(scene.Config{})
 		if i.dropIn != "" {
 			writeDropIns(b, map[string]string{i.name: i.dropIn})
 			b.Does("systemctl", "daemon-reload")
 		}
 		if i.signals {
-			c := scene.ByDefault
-			c.VIP = `require = ["journal", "signal"]` + "\n" + `when_none_fit = "release"`
+			c := scene.Config{VIP: `require = ["journal", "signal"]` + "\n" + `when_none_fit = "release"`}
 			hcl = s.HCL(c) + "check \"journal\" {\nprocess = \"systemd-journald\"\n}\n" +
 				"check \"signal\" {\ncommand = [\"sh\", \"-c\", \"kill -0 1\"]\n}\n"
 		}

@@ -21,10 +21,7 @@ import (
 // directory.
 const scraped = `
 check "web" {
-  command  = ["test", "-e", "%s/fit"]
-  interval = "500ms"
-  timeout  = "450ms"
-  rise     = 1
+  command = ["test", "-e", "%s/fit"]
 }
 hook "notify" {
   on      = ["acquired", "released"]

@@ -27,7 +27,7 @@ func hooksComeInPairs(t *testing.T) {
 		}
 		`, name, vip)
 	}
-	one := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) + hooked("stays", s.VIPs[0])
+	one := s.Head(scene.Config{}) + hooked("stays", s.VIPs[0])
 	owner := s.BootShipped(s.Servers[0], one+hooked("leaves", s.VIPs[1]))
 	ran := func(event string, times int) scene.Condition {
 		return scene.Expect("the "+event+" hooks", func() error {
@@ -36,7 +36,7 @@ func hooksComeInPairs(t *testing.T) {
 	}
 	s.Await(ran("acquired", 2))
 	standby := s.Servers[1]
-	s.Start(standby, scene.ByDefault)
+	s.Start(standby, scene.Config{})
 	s.Await(s.Store.AllContend(standby))
 	s.RestartClient()
 

@@ -113,10 +113,10 @@ func (r *recipe) bootWithScripts(h *lab.Host) *scene.System {
 	write(b, "/etc/systemd/system/cache.service", idleUnit)
 	write(b, "/usr/local/bin/mode-744", "#!/bin/sh\n")
 
-	c, blocks := scene.ByDefault, ""
-	c.VIP = `require = ["` + strings.Join(slices.Sorted(maps.Keys(ordinaryChecks)), `", "`) + `"]`
+	c := scene.Config{VIP: `require = ["` + strings.Join(slices.Sorted(maps.Keys(ordinaryChecks)), `", "`) + `"]`}
+	var blocks string
 	for name, command := range ordinaryChecks {
-		blocks += fmt.Sprintf("check %q {\ncommand = [%s]\ninterval = \"2s\"\ntimeout = \"1900ms\"\nrise = 1\n}\n", name, command)
+		blocks += fmt.Sprintf("check %q {\ncommand = [%s]\n}\n", name, command)
 	}
 	for name, hook := range ordinaryHooks {
 		blocks += fmt.Sprintf("hook %q {\non = [\"acquired\", \"fit\"]\ncommand = [\"sh\", \"-c\", %q]\n}\n", name, hook.script)

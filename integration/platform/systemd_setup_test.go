@@ -41,19 +41,17 @@ func runsWithAFullDisk(t *testing.T) {
 		fails(b, "mkdir", "/var/tmp/more")
 	}
 	reloadsTo := func(priority int) {
-		c := scene.ByDefault
-		c.VIP = fmt.Sprint("priority = ", priority)
-		b.Configure(s.HCL(c))
+		b.Configure(s.HCL(scene.Config{VIP: fmt.Sprint("priority = ", priority)}))
 		b.Does("systemctl", "reload", scene.Unit)
 		s.Await(s.Store.MemberWith(b.Host, s.VIP, priority))
 	}
 
-	b.Configure(s.HCL(scene.ByDefault))
+	b.Configure(s.HCL(scene.Config{}))
 	fill()
 	b.Does("systemctl", "start", scene.Unit)
 	s.Holds(shows(b, "ActiveState", "active"))
 	s.Await(s.OwnedBy(b.Host))
-	s.Start(s.Servers[1], scene.ByDefault)
+	s.Start(s.Servers[1], scene.Config{})
 	s.Await(s.Store.MemberOn(s.Servers[1]))
 	stays := r.staysOn(b)
 	stays("systemctl restart consul-vip")

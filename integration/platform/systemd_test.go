@@ -18,30 +18,24 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// sooner has the watchdog of the unit bite within a test.
-const sooner = "[Service]\nWatchdogSec=4\n"
-
 // boot boots a host that has consul-vip installed and enabled. The settings that the unit has as
 // comments apply, with the files in secrets.
 func boot(s *scene.Scene, h *lab.Host, secrets string) *scene.System {
 	s.T.Helper()
 	b := &scene.System{Scene: s, Host: h, Dir: filepath.Join(h.Dir, "etc")}
-	b.Configure(s.HCL(scene.ByDefault))
+	b.Configure(s.HCL(scene.Config{}))
 	file, err := filepath.Abs(scene.UnitFile)
-	s.NoError(err)
-	quick, err := h.WriteFile("quick.conf", []byte(sooner))
 	s.NoError(err)
 	access, err := h.WriteFile("access.conf", []byte(accessSettings(s)))
 	s.NoError(err)
 	b.Boot(map[string]string{
-		"/usr/local/bin/consul-vip":                              s.ConsulVIP,
-		"/etc/consul-vip":                                        b.Dir,
-		"/etc/consul-vip.token":                                  filepath.Join(secrets, "token"),
-		"/etc/consul-vip-tls":                                    secrets,
-		"/etc/systemd/network":                                   filepath.Dir(configureNetwork(b, "")),
-		"/etc/systemd/system/" + scene.Unit:                      file,
-		"/etc/systemd/system/" + scene.Unit + ".d/access.conf":   access,
-		"/etc/systemd/system/" + scene.Unit + ".d/watchdog.conf": quick,
+		"/usr/local/bin/consul-vip":                            s.ConsulVIP,
+		"/etc/consul-vip":                                      b.Dir,
+		"/etc/consul-vip.token":                                filepath.Join(secrets, "token"),
+		"/etc/consul-vip-tls":                                  secrets,
+		"/etc/systemd/network":                                 filepath.Dir(configureNetwork(b, "")),
+		"/etc/systemd/system/" + scene.Unit:                    file,
+		"/etc/systemd/system/" + scene.Unit + ".d/access.conf": access,
 	}, scene.Unit)
 	return b
 }
@@ -230,9 +224,7 @@ func reloads(b *scene.System) {
 	b.Configure(`vip "nowhere" {}`)
 	fails(b, "systemctl", "reload", scene.Unit)
 	b.Scene.Owns(b.Host)
-	c := scene.ByDefault
-	c.VIP = "priority = 50"
-	b.Configure(b.Scene.HCL(c))
+	b.Configure(b.Scene.HCL(scene.Config{VIP: "priority = 50"}))
 	b.Does("systemctl", "reload", scene.Unit)
 	b.Scene.Await(b.Logs("configuration reloaded"))
 	b.Scene.Owns(b.Host)
@@ -244,7 +236,7 @@ func restarts(b *scene.System, signal string) {
 	b.Scene.T.Helper()
 	pid := b.MainPID()
 	b.Does("systemctl", "kill", "--kill-whom=main", "--signal="+signal, scene.Unit)
-	b.Scene.AwaitWithin(2*scene.Soon, scene.Expect("another process after SIG"+signal, func() error {
+	b.Scene.AwaitWithin(lab.WatchdogPeriod+scene.Soon, scene.Expect("another process after SIG"+signal, func() error {
 		if now := b.MainPID(); now == pid || now == "0" {
 			return errors.New(now)
 		}

@@ -23,8 +23,7 @@ func TestUpgradeMovesNothing(t *testing.T) {
 func upgradeMovesNothing(t *testing.T, old, line string) {
 	s := scene.NewWithClients(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
-	hcl := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) +
-		fmt.Sprintf("check \"web\" { http = \"http://127.0.0.1:%d/\" }\n", scene.WebPort) + scene.Block(s.VIP, scene.RequireWeb, line)
+	hcl := s.Head(scene.Config{}) + scene.CheckWeb + scene.Block(s.VIP, scene.RequireWeb, line)
 	start := func(h *lab.Host, bin string) *lab.Process {
 		file := s.Configure(h, fmt.Sprintf("data_dir = %q\n", h.Dir+"/"+s.Name)+hcl)
 		return s.StartAs(h, lab.Command{Args: []string{bin, "agent", "-config=" + file}, Env: []string{scene.Restartable}})

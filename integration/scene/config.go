@@ -1,7 +1,6 @@
 package scene
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -9,67 +8,44 @@ import (
 	"strings"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// The configuration of every instance, unless a test changes it.
+// The shipped timings, and what follows from them.
 const (
-	SessionTTL = 10 * time.Second         // the least that Consul accepts
-	HoldTime   = SessionTTL - time.Second // from a renewal to the hold deadline
-	// The check is shorter than the default, so that the tests of a crash are.
-	checkTTL = "3s"
-	DeadMan  = 5 * time.Second // the least for this check
-	// LongDeadMan is the longest dead_man that SessionTTL allows. An owner that gets no
-	// CPU for seconds may lose its address. If a test keeps Consul from confirming the lock,
-	// the long lifetime makes the hold deadline come first.
-	LongDeadMan = 8 * time.Second
+	SessionTTL = config.DefaultSessionTTL
+	CheckTTL   = config.DefaultCheckTTL
+	DeadMan    = config.DefaultDeadMan
 
+	// HoldTime is the time from a renewal to the hold deadline.
+	HoldTime = SessionTTL - time.Second
 	// UnknownOwnerGone is how long after a proof a release still names an unknown previous owner.
 	UnknownOwnerGone = DeadMan + time.Second
-
-	// DefaultSessionTTL is what an operator gets.
-	DefaultSessionTTL = 30 * time.Second
-
 	// StopTime is how long a stop takes at most, whatever Consul does.
 	StopTime = 4 * time.Second
 )
 
-const (
-	// DefaultCheckTTL is the default of check_ttl, and defaultDeadMan that of dead_man. The
-	// agent may be away for as long as the check lasts, from its end to when it answers.
-	DefaultCheckTTL = 5 * time.Second
-	defaultDeadMan  = 7 * time.Second
-)
-
-// ByDefault has the defaults of an operator instead of the shorter times of the tests.
-var ByDefault = Config{DeadMan: defaultDeadMan, Consul: fmt.Sprintf("  check_ttl = %q", DefaultCheckTTL)}
-
-// Config holds the changes that a test makes to the configuration.
+// Config holds the changes that a test makes to the configuration. The zero value sets no timing.
 type Config struct {
-	SessionTTL time.Duration // 0: SessionTTL
-	DeadMan    time.Duration // 0: DeadMan
-	Consul     string        // more lines for the consul block; check_ttl if not here: checkTTL
-	Env        []string      // of the process
-	VIP        string        // more lines for every vip block
-	Suffix     string        // of every address, such as "/64"
+	Consul string   // more lines for the consul block
+	Env    []string // of the process
+	VIP    string   // more lines for every vip block
+	Suffix string   // of every address, such as "/64"
 }
 
 // HCL is a configuration in which all addresses are alike.
 func (s *Scene) HCL(c Config) string {
 	text := s.Head(c)
 	for _, vip := range s.VIPs {
-		text += blockOf(vip.String()+c.Suffix, fmt.Sprintf("dead_man = %q", cmp.Or(c.DeadMan, DeadMan)), c.VIP)
+		text += blockOf(vip.String()+c.Suffix, c.VIP)
 	}
 	return text
 }
 
 // Head is a configuration without addresses.
 func (s *Scene) Head(c Config) string {
-	if !strings.Contains(c.Consul, "check_ttl") {
-		c.Consul += fmt.Sprintf("\n  check_ttl = %q", checkTTL)
-	}
-	return fmt.Sprintf("log_level = \"debug\"\nlog_json = true\n"+
-		"consul {\n  prefix = %q\n  service = %q\n  session_ttl = %q\n%s\n}\n", s.Name, s.Name, cmp.Or(c.SessionTTL, SessionTTL), c.Consul)
+	return fmt.Sprintf("log_level = \"debug\"\nlog_json = true\nconsul {\n  prefix = %q\n  service = %q\n%s\n}\n", s.Name, s.Name, c.Consul)
 }
 
 // Block is the part of a configuration that is about one address.
@@ -82,11 +58,16 @@ func blockOf(label string, lines ...string) string {
 
 // GroupBlock is the part of a configuration that is about a group, with more lines for its block.
 func GroupBlock(name, lines string, vips ...netip.Addr) string {
-	text := fmt.Sprintf("group %q {\n%s\n", name, lines)
+	var blocks []string
 	for _, vip := range vips {
-		text += Block(vip, fmt.Sprintf("dead_man = %q", DeadMan))
+		blocks = append(blocks, Block(vip))
 	}
-	return text + "}\n"
+	return Group(name, lines, blocks...)
+}
+
+// Group is GroupBlock for addresses whose blocks have lines of their own.
+func Group(name, lines string, blocks ...string) string {
+	return fmt.Sprintf("group %q {\n%s\n%s}\n", name, lines, strings.Join(blocks, ""))
 }
 
 // Restartable is the variable of the shipped unit that makes SIGINT a planned restart.

@@ -10,8 +10,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 )
 
-// harmfulSilence is the tests' check_ttl. If Consul stalls for that long, it may end a healthy instance's session.
-const harmfulSilence = 3 * time.Second
+// harmfulSilence is how long Consul must stall to end a healthy instance's session.
+const harmfulSilence = CheckTTL
 
 // StartAllOrRetry is [Scene.StartAll] for a test under [Tries]. The lab itself asks Consul meanwhile. If Consul stalls, as on
 // an overloaded machine, that counts as a stall of the machine: the test is skipped and repeated.

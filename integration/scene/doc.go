@@ -13,6 +13,9 @@
 //	s.TakenOver(procs[0].Host)
 //	s.Await(s.Addresses.NotOn(procs[0].Host))
 //
+// The instances have the shipped timings. A test sets one only if that setting is its subject, or if the default would
+// end a state that the test must hold open. A comment then says so.
+//
 // The tests run with INTEGRATION=1, which "make test" sets, and are skipped
 // without it. They provide what they need: an ordinary user's run enters a user
 // namespace, and a missing Consul, Nomad or Prometheus is built. Those under Nomad need
@@ -24,7 +27,7 @@
 //
 // These variables change a run:
 //   - INTEGRATION_BIN names the binary to test, instead of building one.
-//   - INTEGRATION_LONG=1 also runs the tests that wait for half a minute or more.
+//   - INTEGRATION_LONG=1 also runs the long tests of rare cases.
 //   - INTEGRATION_PATRONI=1 also runs the long tests with Patroni.
 //
 // Further variables make single tests longer or larger. Each is described beside its test, and soak-lab in the Makefile sets

@@ -8,9 +8,6 @@ import (
 // way, by the end of the owner's session, takes six seconds at least.
 const QuickEnough = 2 * time.Second
 
-// QuickHostCheck is the line of a vip block with which a dead host is replaced in 0.2 s.
-const QuickHostCheck = "host_check { misses = 8 }"
-
 // OwnerHeard waits until the host checks have heard the owner often enough to notice its death. No log line says
 // so, and they hear nothing while the machine stalls.
 func (s *Scene) OwnerHeard() {

@@ -60,7 +60,7 @@ func (c *Checks) Adopts(replace func(), adopted Condition) {
 	c.T.Helper()
 	began := time.Now()
 	replace()
-	allowed := max(time.Since(began), DefaultCheckTTL)
+	allowed := max(time.Since(began), CheckTTL)
 	for seen := adopted.Seen(); seen != nil; seen = adopted.Seen() {
 		if Ran(began, time.Now()) > allowed+Soon {
 			c.Missed(fmt.Sprintf("%s (saw %v)", adopted.Expected, seen), began, began.Add(allowed))

@@ -88,10 +88,10 @@ func VersionOf(t testing.TB, p lab.Program) string {
 	return string(found[1])
 }
 
-// longEnv, if set, also runs the tests that wait for half a minute or more.
+// longEnv, if set, also runs the long tests of rare cases.
 const longEnv = "INTEGRATION_LONG"
 
-// NeedsLong skips a test that waits for half a minute or more, unless those are wanted.
+// NeedsLong skips a long test of a rare case, unless those are wanted.
 func NeedsLong(t *testing.T) {
 	t.Helper()
 	if os.Getenv(longEnv) == "" {

@@ -41,13 +41,7 @@ http {
 const (
 	// CheckWeb is a check of the web server.
 	CheckWeb = `
-check "web" {
-  http     = "http://127.0.0.1:8080/"
-  interval = "500ms"
-  timeout  = "450ms"
-  rise     = 2
-  fall     = 2
-}
+check "web" { http = "http://127.0.0.1:8080/" }
 `
 	// RequireWeb makes an address depend on that check.
 	RequireWeb = `require = ["web"]`
@@ -111,11 +105,9 @@ func (sv Services) Register(h *lab.Host, name, status string, tags ...string) (i
 
 // Followers are the two ways in which an address follows a service. Each starts an instance on a host.
 var Followers = map[string]func(s *Scene, h *lab.Host) *lab.Process{
-	"pool": func(s *Scene, h *lab.Host) *lab.Process { return s.Services.StartPool(h, ByDefault) },
+	"pool": func(s *Scene, h *lab.Host) *lab.Process { return s.Services.StartPool(h, Config{}) },
 	"service check": func(s *Scene, h *lab.Host) *lab.Process {
-		c := ByDefault
-		c.VIP = RequireWeb
-		check := fmt.Sprintf("check \"web\" {\n service = \"%s-web\"\n interval = \"500ms\"\n timeout = \"450ms\"\n}\n", s.Name)
-		return s.StartFrom(h, s.Configure(h, s.HCL(c)+check))
+		check := fmt.Sprintf("check \"web\" { service = \"%s-web\" }\n", s.Name)
+		return s.StartFrom(h, s.Configure(h, s.HCL(Config{VIP: RequireWeb})+check))
 	},
 }

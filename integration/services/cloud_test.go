@@ -68,7 +68,7 @@ func exoscaleCloud(vip string) cloud {
 // hookGate is a file for whose removal the hooks of a host wait.
 func hookGate(s *scene.Scene, h *lab.Host) string { return filepath.Join(h.Dir, s.Name+".gate") }
 
-// hookOf is a configuration whose hook attaches the address to a host's machine.
+// hookOf is a configuration whose hook attaches the address to a host's machine. Its timeout is that of the examples.
 func hookOf(s *scene.Scene, c cloud, url string, h *lab.Host) string {
 	s.T.Helper()
 	root, err := lab.ModuleRoot()
@@ -80,7 +80,7 @@ func hookOf(s *scene.Scene, c cloud, url string, h *lab.Host) string {
 hook "cloud" {
   on      = ["acquired", "released", "lost", "conflict"]
   command = ["%s"]
-  timeout = "2m"
+  timeout = "30s"
 }
 `, strings.Join(command, `", "`))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -83,9 +84,9 @@ func refusalsMoveNothing(s *scene.Scene) {
 		s.NoError(err)
 	}
 	nft("table ip away { chain input { type filter hook input priority 0; tcp dport 8500 reject with tcp reset; }; }")
-	s.Pass(1300 * time.Millisecond)
+	s.Pass(2*config.DefaultCheckInterval + 300*time.Millisecond)
 	nft("delete table ip away")
-	s.Pass(time.Second)
+	s.Pass(2 * config.DefaultCheckInterval)
 	s.Len(scene.Logged(owner, "a service is not fit"), unfit)
 	ownership.Unbroken()
 }
@@ -95,7 +96,7 @@ func previousOwnerReturns(s *scene.Scene) {
 	h := s.Servers[2]
 	agent := s.Cluster.Of(h)
 	registerWeb(s, h, api.AgentServiceCheck{TCP: h.ConsulHTTP(), Interval: "1000h", Status: api.HealthPassing})
-	p := s.Services.StartPool(h, scene.ByDefault)
+	p := s.Services.StartPool(h, scene.Config{})
 	s.Await(s.OwnedBy(h))
 	session := s.Store.Session()
 	s.NoError(agent.Kill())
@@ -103,7 +104,7 @@ func previousOwnerReturns(s *scene.Scene) {
 	s.NoError(agent.Start())
 	s.Exits(p, 4, scene.Soon)
 	began := time.Now()
-	s.Services.StartPool(h, scene.ByDefault)
+	s.Services.StartPool(h, scene.Config{})
 	s.Await(s.OwnedBy(h))
 	s.T.Log("from the exit to the address:", time.Since(began))
 	s.Await(s.CLI.StatusSays(h, "has not run yet"))

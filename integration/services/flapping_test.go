@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/scene"
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 	"github.com/consul-vip/consul-vip/internal/testkit/releases"
@@ -17,7 +18,7 @@ const flapRestarts = 4
 // TestFlappingTakesNoAddressDown restarts the service on all hosts until its checks flap, and then kills it on the owner.
 // The client gets its pages from another host as soon as after any crash.
 func TestFlappingTakesNoAddressDown(t *testing.T) {
-	bound := availability.Settings{Check: availability.CheckTime(2, 500*time.Millisecond, 450*time.Millisecond)}.Bound(availability.FailedCheck)
+	bound := availability.Settings{Check: config.DefaultCheckInterval}.Bound(availability.FailedCheck) // a crash needs no timeout
 	for _, policy := range []string{"keep", "release"} {
 		t.Run(policy, func(t *testing.T) {
 			s := newSite(scene.New(t))

@@ -55,7 +55,7 @@ func routeComesBack(t *testing.T) {
 		s.Holds(routed)
 	}
 
-	hcl := s.Head(scene.Config{SessionTTL: scene.DefaultSessionTTL, Consul: scene.ByDefault.Consul}) +
+	hcl := s.Head(scene.Config{}) +
 		scene.GroupBlock("web", "", s.VIP) + strings.ReplaceAll(recipe, "10.77.0.100", s.VIP.String()) +
 		noting("others", `on = ["acquired", "pre_release", "released", "lost", "conflict"]`)
 	file := s.Configure(h, hcl)

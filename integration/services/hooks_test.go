@@ -41,16 +41,11 @@ func withHook(s *scene.Scene, h *lab.Host) (*lab.Process, hooked) {
 	file := s.Configure(h, s.HCL(scene.Config{VIP: `require = ["file"]`})+fmt.Sprintf(`
 node_name = %q
 check "file" {
-  command  = ["test", "-e", "%s/fit"]
-  interval = "2s"
-  timeout  = "1900ms"
-  rise     = 1
-  fall     = 2
+  command = ["test", "-e", "%s/fit"]
 }
 hook "diary" {
   on      = ["acquired", "pre_release", "released", "lost", "conflict", "unfit", "fit"]
   command = [%q]
-  timeout = "20s"
 }
 `, h.Name, dir, script))
 	s.NoError(os.WriteFile(script, fmt.Appendf(nil, hookScript, s.ConsulVIP, file), 0o755))
@@ -223,7 +218,7 @@ func TestReloadOfChecksAndHooks(t *testing.T) {
 		s.Await(scene.Logs(p, "configuration reloaded", reloads))
 	}
 	check := func(command string) string {
-		return fmt.Sprintf("check \"file\" {\n  command = [%s]\n  interval = \"2s\"\n  timeout = \"1900ms\"\n  rise = 1\n  fall = 2\n}\n", command)
+		return fmt.Sprintf("check \"file\" {\n  command = [%s]\n}\n", command)
 	}
 	hook := fmt.Sprintf("hook \"diary\" {\n  on = [\"acquired\", \"fit\", \"unfit\"]\n  command = [\"sh\", \"-c\", \"echo $CONSUL_VIP_HOOK_EVENT >>%s\"]\n}\n", diary)
 

@@ -29,9 +29,8 @@ func startRouters(t *testing.T, lines ...string) (s site, owner, standby *lab.Ho
 	owner, standby = s.Servers[0], s.Servers[1]
 	witness := scene.Addr(10, 98, 0, 254) // without one, the standby could not take the second address without Consul
 	s.NoError(s.Client.AddAddress("eth0", netip.PrefixFrom(witness, 24)))
-	deadMan := fmt.Sprintf("dead_man = %q", scene.DeadMan)
-	group := fmt.Sprintf("group \"router\" {\n%s\n%s%s}\n", strings.Join(lines, "\n"),
-		scene.Block(s.VIPs[0], deadMan), scene.Block(s.VIPs[1], deadMan, fmt.Sprintf("host_check { witnesses = [%q] }", witness)))
+	group := scene.Group("router", strings.Join(lines, "\n"),
+		scene.Block(s.VIPs[0]), scene.Block(s.VIPs[1], fmt.Sprintf("host_check { witnesses = [%q] }", witness)))
 	for i, h := range s.Servers {
 		s.NoError(h.SetSysctl("net/ipv4/conf/all/arp_ignore", "1")) // else each link would answer for the other's addresses
 		s.NoError(h.AddInterface(inner, net.HardwareAddr{2, 0, 0, 0, 98, byte(1 + i)}))

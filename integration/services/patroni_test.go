@@ -30,13 +30,6 @@ func newLongDatabaseScene(t *testing.T) *databaseScene {
 	return newDatabaseScene(t, 3, scene.Example(t, "patroni.hcl"))
 }
 
-// newSteadyDatabaseScene is for tests in which an address must stay. Its checks wait longer for a Patroni that is short of CPU.
-func newSteadyDatabaseScene(t *testing.T) *databaseScene {
-	t.Helper()
-	needsLongPatroni(t)
-	return newDatabaseScene(t, 3, strings.ReplaceAll(scene.Example(t, "patroni.hcl"), "  http = ", "interval = \"5s\"\ntimeout = \"4900ms\"\nhttp = "))
-}
-
 // switchover makes a replica the primary, as patronictl does.
 func (s *databaseScene) switchover(from, to *lab.Host) {
 	s.T.Helper()
@@ -96,7 +89,7 @@ func TestPatroniDeadHost(t *testing.T) {
 // TestPatroniLag stops the replication to the readers' replica. That server keeps its connections, so only the reset moves
 // the client that waits.
 func TestPatroniLag(t *testing.T) {
-	s := newSteadyDatabaseScene(t)
+	s := newLongDatabaseScene(t)
 	h1 := s.Servers[0]
 	lagging := s.serves(h1)
 	disconnects := len(scene.Logged(s.writer, "disconnected")) // its first try to connect may have timed out
@@ -110,7 +103,7 @@ func TestPatroniLag(t *testing.T) {
 // TestPatroniOutage kills Consul's servers for longer than any session lasts. No client notices, and the addresses
 // follow a switchover afterwards.
 func TestPatroniOutage(t *testing.T) {
-	s := newSteadyDatabaseScene(t)
+	s := newLongDatabaseScene(t)
 	h1 := s.Servers[0]
 	replica := s.serves(h1)
 	clients := func() string { return fmt.Sprint(s.writer, s.reader, s.listener) }

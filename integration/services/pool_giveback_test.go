@@ -33,7 +33,6 @@ func TestTwoInstancesLeaveTogether(t *testing.T) {
 			s := scene.NewIn(t, ownCatalog(t))
 			h1, h2, tag := s.Servers[0], s.Servers[1], scene.AddressTag(s.VIP)
 			start := func(h *lab.Host, c scene.Config) *lab.Process {
-				c.Consul += "\ncheck_ttl = \"20s\"" // outlasts the pause below
 				pool := fmt.Sprintf("pool \"lab\" {\n addresses = [%q]\n services = [\"%s-*\"]\n on_outage = %q\n}\n", s.VIP, s.Name, mode)
 				return s.StartFrom(h, s.Configure(h, s.Head(c)+pool), c.Env...)
 			}

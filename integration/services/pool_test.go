@@ -97,7 +97,7 @@ func TestPoolOutlastsConsul(t *testing.T) {
 	_, blind := s.Grant(scene.HostPolicy(t, h))
 	_, reader := s.Grant(scene.HostPolicy(t, h) + fmt.Sprintf(`service_prefix "%s-" { policy = "read" }`, s.Name))
 	c, tokenFile := s.WithTokenFile(blind.SecretID)
-	c.SessionTTL, c.Consul = 2*time.Minute, c.Consul+"\ncheck_ttl = \"0s\""
+	c.Consul += "\ncheck_ttl = \"0s\"" // a slow restart would outlast the default
 	use := func(token *api.ACLToken) {
 		s.NoError(os.WriteFile(tokenFile+".new", []byte(token.SecretID), 0o600))
 		s.NoError(os.Rename(tokenFile+".new", tokenFile))

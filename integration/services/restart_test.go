@@ -20,8 +20,7 @@ func TestRestartWithAPool(t *testing.T) {
 func restartWithAPool(t *testing.T) {
 	s := scene.New(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
-	c := scene.ByDefault
-	c.SessionTTL, c.Env = scene.DefaultSessionTTL, append([]string{scene.Restartable}, scene.Capped.Env...)
+	c := scene.Config{Env: append([]string{scene.Restartable}, scene.Capped.Env...)}
 	s.Services.Register(h1, "web", api.HealthPassing, scene.AddressTag(s.VIP))
 	s.Services.Register(h2, "web", api.HealthPassing, scene.AddressTag(s.VIP))
 	old := s.Services.StartPool(h1, c)

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -18,8 +21,10 @@ func startServices(s *scene.Scene, check, vip string) {
 	owner := s.StartFrom(s.Servers[0], s.Configure(s.Servers[0], hcl))
 	s.Await(scene.InState(owner, "active"))
 	for _, h := range s.Servers[1:] {
-		p := s.StartFrom(h, s.Configure(h, hcl))
-		s.Await(scene.InState(p, "standby"))
+		s.StartFrom(h, s.Configure(h, hcl))
+	}
+	for _, h := range s.Servers[1:] {
+		s.Await(scene.InState(s.InstanceOn(h), "standby"))
 		s.Await(s.Store.MemberOn(h))
 	}
 	s.Await(s.OwnedBy(s.Servers[0]))
@@ -35,12 +40,15 @@ func served(s *scene.Scene, by *lab.Host) scene.Condition {
 // TestServiceDies has the service behind the address fail in every way. The address goes to
 // a host where it works, as in a planned move.
 func TestServiceDies(t *testing.T) {
+	parsed, err := config.Parse("web.hcl", []byte(scene.CheckWeb+scene.Block(scene.IPv4.Addr(0), scene.RequireWeb)))
+	require.NoError(t, err)
+	timedOut := fmt.Sprint("timed out after ", parsed.Checks[0].Timeout)
 	for name, fault := range map[string]struct {
 		do     func(s *scene.Scene, web *lab.Process)
 		reason string
 	}{
 		"killed":  {func(s *scene.Scene, web *lab.Process) { s.NoError(web.Kill()) }, "connect: connection refused"},
-		"stopped": {func(s *scene.Scene, web *lab.Process) { s.Signal(web, syscall.SIGSTOP) }, "timed out after 450ms"},
+		"stopped": {func(s *scene.Scene, web *lab.Process) { s.Signal(web, syscall.SIGSTOP) }, timedOut},
 		"status 500": {func(s *scene.Scene, web *lab.Process) {
 			s.NoError(web.Kill())
 			s.Services.Web(web.Host, 500)
@@ -48,7 +56,7 @@ func TestServiceDies(t *testing.T) {
 		"black-holed": {func(s *scene.Scene, web *lab.Process) {
 			s.NoError(web.Host.Filter(s.T.Context(), fmt.Sprintf("table inet hole {\n chain in {\n type filter hook input priority 0; iif lo tcp dport %d drop\n }\n}\n", scene.WebPort)))
 			s.T.Cleanup(func() { s.NoError(web.Host.Filter(context.Background(), "delete table inet hole\n")) })
-		}, "timed out after 450ms"},
+		}, timedOut},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := scene.New(t)

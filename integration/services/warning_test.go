@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/consul/api"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -56,13 +57,14 @@ func warns(s *scene.Scene, h *lab.Host) scene.Condition {
 	return s.Store.MemberWith(h, s.VIP, 100+lastRank)
 }
 
-// staysOn requires that all addresses come to a host, and that their locks then rest for longer than any delay of a transfer.
-func staysOn(s *scene.Scene, h *lab.Host) {
+// staysOn requires that all addresses come to a host, and that their locks then rest for longer than any delay of a transfer,
+// given that of preempt.
+func staysOn(s *scene.Scene, h *lab.Host, preemptDelay time.Duration) {
 	s.T.Helper()
 	s.Await(s.Addresses.AllOn(h, s.VIPs...))
 	s.Settled()
 	before := s.Store.Indexes()
-	s.Pass(2500 * time.Millisecond)
+	s.Pass(preemptDelay + 2500*time.Millisecond)
 	s.Equal(before, s.Store.Indexes(), "the locks")
 	s.Holds(s.Addresses.AllOn(h, s.VIPs...))
 }
@@ -111,7 +113,7 @@ func scriptExitsWithOne(s site, start func(*scene.Scene, *lab.Host) *lab.Process
 	ownership := s.Ownership(p2)
 	s.NoError(s.webs[h2].Kill())
 	s.Await(warns(s.Scene, h2))
-	staysOn(s.Scene, h2)
+	staysOn(s.Scene, h2, 0)
 	ownership.Unbroken()
 	s.NotRegexp("flapping|not fit", s.CLI.Succeed(h2, "status"))
 
@@ -132,8 +134,8 @@ func TestWarningsOfAGroup(t *testing.T) {
 			h1, h2 := s.Servers[0], s.Servers[1]
 			for i, binary := range []string{s.ConsulVIP, cmp.Or(old, s.ConsulVIP)} {
 				h := s.Servers[i]
-				check := fmt.Sprintf("check \"web\" {\nservice = %q\ninterval = \"200ms\"\ntimeout = \"2s\"\n}\n", s.Services.Register(h, "web", api.HealthPassing))
-				lines := fmt.Sprintf("%s\npriority = %d\npreempt = true\npreempt_delay = \"1s\"\nwhen_none_fit = \"release\"", scene.RequireWeb, 100+i)
+				check := fmt.Sprintf("check \"web\" {\nservice = %q\n}\n", s.Services.Register(h, "web", api.HealthPassing))
+				lines := fmt.Sprintf("%s\npriority = %d\npreempt = true\nwhen_none_fit = \"release\"", scene.RequireWeb, 100+i)
 				hcl := s.Head(scene.Config{}) + check + scene.GroupBlock("web", lines, s.VIPs...)
 				s.StartAs(h, lab.Command{Args: []string{binary, "agent", "-config=" + s.Configure(h, hcl)}})
 				for _, vip := range s.VIPs {
@@ -143,21 +145,21 @@ func TestWarningsOfAGroup(t *testing.T) {
 			}
 
 			report(s, h1, api.HealthWarning)
-			staysOn(s, h2)
+			staysOn(s, h2, config.DefaultPreemptDelay)
 			report(s, h2, api.HealthWarning)
-			staysOn(s, h2)
+			staysOn(s, h2, config.DefaultPreemptDelay)
 			report(s, h2, api.HealthPassing)
 			s.Await(s.Store.MemberWith(h2, s.VIP, 101))
 
 			s.Contains(s.CLI.Fail(h1, "release", "web").Stderr, "would return at once")
 			s.Contains(s.CLI.Fail(h1, "move", "web", "-to="+h1.Name).Stderr, "has a warning")
 			s.CLI.Succeed(h1, "move", "web", "-to="+h1.Name, "-pin")
-			staysOn(s, h1)
+			staysOn(s, h1, config.DefaultPreemptDelay)
 			s.CLI.Succeed(h1, "unpin", "web")
 			s.Await(s.Addresses.AllOn(h2, s.VIPs...))
 
 			s.CLI.Succeed(h2, "drain", "-node="+h2.Name)
-			staysOn(s, h1)
+			staysOn(s, h1, config.DefaultPreemptDelay)
 			s.CLI.Succeed(h2, "undrain", "-node="+h2.Name)
 			s.Await(s.Addresses.AllOn(h2, s.VIPs...))
 

@@ -103,7 +103,7 @@ func TestTwoAnnouncersThatMeet(t *testing.T) {
 			s.Excused = func(lab.Double) bool { return true }
 			low, high := byMAC(s)
 			hear := []func(){isolate(s, low), isolate(s, high)}
-			stays, leaves := announce(s, low, "-interval=1s"), announce(s, high, "-interval=1s")
+			stays, leaves := announce(s, low), announce(s, high)
 			s.Await(scene.Logs(stays, "announcing the address", 1))
 			s.Await(scene.Logs(leaves, "announcing the address", 1))
 			for _, h := range hear {
@@ -221,7 +221,7 @@ func TestAnnouncerPaused(t *testing.T) {
 		t.Run(f.Name, func(t *testing.T) {
 			s := scene.NewOfFamily(t, scene.SharedLab(t), f)
 			low, high := byMAC(s)
-			p := announcing(s, high, "-interval=100ms", "-jitter=0")
+			p := announcing(s, high, "-interval=100ms", "-jitter=0") // so that a frame is always due
 			s.Faults.Freeze(p)
 			s.AwaitWithin(lifetimeOver, s.Addresses.NotOn(high))
 			second := announcing(s, low)

@@ -18,7 +18,7 @@ import (
 func TestDeadGateway(t *testing.T) {
 	scene.NeedsLong(t)
 	s := scene.NewWithClients(t)
-	h1 := s.StartAll(scene.Config{SessionTTL: scene.DefaultSessionTTL})[0].Host
+	h1 := s.StartAll(scene.Config{})[0].Host
 	s.OwnerHeard()
 	s.NoError(s.Gateway.Unplug("eth0"))
 	t.Cleanup(func() { s.NoError(s.Gateway.Plug("eth0")) })
@@ -37,7 +37,7 @@ func TestDrainOfTheOnlyFitHost(t *testing.T) {
 	s.NoError(os.WriteFile(up(h1), nil, 0o644))
 	for _, h := range []*lab.Host{h1, h2} {
 		s.StartWith(s.HCL(scene.Config{VIP: `require = ["up"]`})+
-			fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"-e\", %q]\ninterval = \"2s\"\ntimeout = \"1900ms\"\nrise = 1\n}\n", up(h)), h)
+			fmt.Sprintf("check \"up\" {\ncommand = [\"test\", \"-e\", %q]\n}\n", up(h)), h)
 		s.Await(s.OwnedBy(h1))
 	}
 	s.Await(s.CLI.NoteSays(h1, "h2 is not fit: check up: exit"))

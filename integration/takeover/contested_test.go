@@ -34,7 +34,7 @@ func TestContested(t *testing.T) {
 		t.Run(policy.name, func(t *testing.T) {
 			t.Parallel()
 			s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), scene.EveryAddress, scene.Addrs(12, byte(1+10*i), 9)...)
-			c := unhurried(fmt.Sprintf("on_conflict = %q", policy.name))
+			c := scene.Config{VIP: fmt.Sprintf("on_conflict = %q", policy.name)}
 			for _, h := range s.Servers {
 				s.Start(h, c)
 			}
@@ -55,18 +55,12 @@ func TestContested(t *testing.T) {
 	}
 }
 
-// unhurried is a configuration with which a machine that stalls for some seconds ends no
-// session: no process may end in these tests but by the conflict.
-func unhurried(vip string) scene.Config {
-	return scene.Config{VIP: vip, SessionTTL: 3 * scene.SessionTTL, DeadMan: 22 * time.Second, Consul: `  check_ttl = "20s"`}
-}
-
 // TestContestedMoved has an operator move an address when the foreign machine has left.
 // The address also follows by itself, so another host may serve it before the command acts.
 func TestContestedMoved(t *testing.T) {
 	t.Parallel()
 	s := scene.NewWithClients(t)
-	procs := s.StartAll(unhurried(`on_conflict = "contend"`))
+	procs := s.StartAll(scene.Config{VIP: `on_conflict = "contend"`})
 	leaves := contest(s)
 	calmly(s, contestTime, procs)
 	s.Holds(contestedBy(s, s.Observer))

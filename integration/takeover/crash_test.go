@@ -46,12 +46,10 @@ func TestCrash(t *testing.T) {
 }
 
 // TestShortFreeze freezes the owner, but not for long enough to lose the address.
-// There is no check, and the address's lifetime is long, so that a slow machine does
-// not make them end.
 func TestShortFreeze(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
-	p := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Consul: `  check_ttl = "0s"`})[0]
+	p := s.StartAll(scene.Config{})[0]
 	ownership := s.Ownership(p)
 	s.Faults.Freeze(p)
 	s.Pass(1500 * time.Millisecond) // more than the program takes for a slow machine
@@ -77,13 +75,10 @@ func TestAddressRemoved(t *testing.T) {
 // TestKilledOwnerStalls stalls the host of a killed owner just as its lock is freed, for less than the host check tolerates.
 // Its kernel comes back with the address, so the successor must still be waiting.
 func TestKilledOwnerStalls(t *testing.T) {
-	const tolerated = 79 * hostCheckInterval
-	c := patient
-	c.VIP = "host_check { misses = 80 }"
-	for _, stall := range variants(time.Second, 350*time.Millisecond) {
+	for _, stall := range variants(500*time.Millisecond, 350*time.Millisecond) {
 		scene.RunTries(t, stall.String(), func(t *testing.T) {
 			s := scene.NewWithClients(t)
-			procs := s.StartOn(c, s.Servers[:2]...)
+			procs := s.StartOn(scene.Config{}, s.Servers[:2]...)
 			owner, next := procs[0].Host, procs[1].Host
 			s.OwnerHeard()
 			s.NoError(procs[0].Kill())
@@ -94,7 +89,7 @@ func TestKilledOwnerStalls(t *testing.T) {
 				s.Faults.DestroySession()
 				s.Pass(stall)
 			}()
-			if back := time.Now(); back.Sub(began) >= tolerated {
+			if back := time.Now(); back.Sub(began) >= lastQuestion {
 				s.Excused = func(lab.Double) bool { return true } // the test fails, or is repeated
 				s.Missed("the test to resume the host", began.Add(stall), back)
 			}

@@ -83,7 +83,7 @@ func TestNoFalseAlarm(t *testing.T) {
 	for _, disturbed := range disturbances {
 		scene.RunTries(t, disturbed.name, func(t *testing.T) {
 			s := scene.NewWithClients(t)
-			procs := s.StartAll(scene.Config{DeadMan: scene.LongDeadMan, Env: hostCheckVariables()})
+			procs := s.StartAll(scene.Config{Env: hostCheckVariables()})
 			ownership := s.Ownership(procs[0])
 			s.OwnerHeard()
 			disturbed.last(s, d, procs[0], procs[1:])
@@ -121,7 +121,6 @@ func again(s *scene.Scene, d, every time.Duration, do func()) {
 // stall stops the owner's host for a time that is shorter than the host check's, unless the test itself is late.
 func stall(s *scene.Scene, h *lab.Host, d time.Duration) {
 	s.T.Helper()
-	const lastQuestion = 775 * time.Millisecond // a host that misses it is dead
 	began := time.Now()
 	s.NoError(h.Stall())
 	s.Pass(d)

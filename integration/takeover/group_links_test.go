@@ -19,7 +19,7 @@ const plainLink, consulLink = "eth0", lab.ConsulInterface
 const (
 	byConsul  = scene.QuickEnough + time.Second // a group may wait a second before it gathers
 	bySignals = 7 * time.Second
-	bySession = 2*scene.SessionTTL + scene.Slack
+	bySession = scene.HoldTime + 2*scene.Slack
 )
 
 // TestGroupOnTwoLinks breaks each link of a router in each way. Each case has a lab of its own, in which routers with
@@ -54,7 +54,7 @@ type linkFault struct {
 
 func (f linkFault) run(t *testing.T) {
 	l := scene.OwnLab(t, lab.Clients.Cluster())
-	plain, failover := startRouters(t, l, "release", scene.SessionTTL), startRouters(t, l, "failover", scene.DefaultSessionTTL)
+	plain, failover := startRouters(t, l, "release"), startRouters(t, l, "failover")
 	failover.OwnerHeard()
 	began := time.Now()
 	failover.NoError(f.breaks(l.Servers[0], f.link))
@@ -63,7 +63,7 @@ func (f linkFault) run(t *testing.T) {
 }
 
 func linkLeadsNowhereInOutage(t *testing.T) {
-	r := startRouters(t, scene.OwnLab(t, lab.Clients.Cluster()), "failover", scene.DefaultSessionTTL)
+	r := startRouters(t, scene.OwnLab(t, lab.Clients.Cluster()), "failover")
 	r.OwnerHeard()
 	dropRPC(r.Scene, r.Servers...)
 	began := time.Now()
@@ -76,7 +76,7 @@ func linksStall(t *testing.T) {
 	cluster := lab.Clients.Cluster()
 	cluster.SlowSerf = true // or gossip might end the owner's session
 	l := scene.OwnLab(t, cluster)
-	plain, r := startRouters(t, l, "release", time.Minute), startRouters(t, l, "failover", time.Minute)
+	plain, r := startRouters(t, l, "release"), startRouters(t, l, "failover")
 	events := r.Addresses.Monitor(l.Servers[0])
 	r.OwnerHeard()
 	for _, links := range [][]string{{plainLink}, {consulLink}, {plainLink, consulLink}} {
@@ -95,7 +95,7 @@ func startPair(t *testing.T) routers {
 	t.Helper()
 	cluster := lab.Clients.Cluster()
 	cluster.Hosts, cluster.SlowSerf = 2, true
-	r := startRouters(t, scene.OwnLab(t, cluster), "failover", time.Minute)
+	r := startRouters(t, scene.OwnLab(t, cluster), "failover")
 	r.OwnerHeard()
 	return r
 }
@@ -146,7 +146,7 @@ type routers struct {
 }
 
 // startRouters returns when the first host serves both groups.
-func startRouters(t *testing.T, l *lab.Lab, onOutage string, sessionTTL time.Duration) routers {
+func startRouters(t *testing.T, l *lab.Lab, onOutage string) routers {
 	t.Helper()
 	n := map[string]byte{"release": 100, "failover": 200}[onOutage]
 	s := scene.NewWith(t, l, 5*scene.EveryAddress, scene.IPv4.Next(), scene.Addr(10, 78, 0, n), scene.IPv6.Next(), scene.Addr(10, 78, 0, n+1))
@@ -158,7 +158,7 @@ func startRouters(t *testing.T, l *lab.Lab, onOutage string, sessionTTL time.Dur
 		s.NoError(h.SetSysctl("net/ipv4/conf/all/arp_ignore", "1")) // else each link would answer for the other's addresses
 	}
 	mode := fmt.Sprintf("on_outage = %q", onOutage)
-	hcl := s.Head(scene.Config{SessionTTL: sessionTTL}) + scene.GroupBlock("a", mode, s.VIPs[:2]...) + scene.GroupBlock("b", mode, s.VIPs[2:]...)
+	hcl := s.Head(scene.Config{}) + scene.GroupBlock("a", mode, s.VIPs[:2]...) + scene.GroupBlock("b", mode, s.VIPs[2:]...)
 	s.StartWith(hcl, s.Servers[0])
 	together(s, nil, s.VIPs...)
 	s.StartWith(hcl, s.Servers[1:]...)

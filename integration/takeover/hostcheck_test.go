@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -17,8 +18,8 @@ const (
 	// hearLimit is how long an owner that comes back may take until it has heard that
 	// another host took its address.
 	hearLimit = time.Second
-	// hostCheckInterval is the default of host_check's interval.
-	hostCheckInterval = 25 * time.Millisecond
+	// lastQuestion is when the host check asks a silent host for the last time. A host that misses it is dead.
+	lastQuestion = config.DefaultHostCheckPause - config.DefaultHostCheckInterval
 )
 
 // noteOf is what the status says of an address that was taken from a host.
@@ -103,7 +104,7 @@ func TestHostDeathManyAddresses(t *testing.T) {
 // That happens once: the host that comes back neither exits nor takes it back.
 func TestHostStalled(t *testing.T) {
 	inLayoutsAndFamilies(t, func(t *testing.T, s *scene.Scene) {
-		procs := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan, VIP: scene.QuickHostCheck}, s.Ranked(false)...)
+		procs := s.StartOn(scene.Config{}, s.Ranked(false)...)
 		p := procs[0]
 		s.UseServerBut(p.Host)
 		s.OwnerHeard()
@@ -124,7 +125,7 @@ func TestHostStalled(t *testing.T) {
 	})
 }
 
-// stalledAndTaken stops a host for 400 ms, in which another one must take its address. It returns
+// stalledAndTaken stops a host for 200 ms longer than the host check bears. Another one must take its address. It returns
 // that one, and when the host was back. From then on, and until it has had time to hear,
 // two hosts may answer.
 func stalledAndTaken(s *scene.Scene, h *lab.Host) (next *lab.Host, back time.Time) {
@@ -132,14 +133,14 @@ func stalledAndTaken(s *scene.Scene, h *lab.Host) (next *lab.Host, back time.Tim
 	s.Excused = func(d lab.Double) bool { return d.At.After(back) && scene.Ran(back, d.At) < hearLimit }
 	began := time.Now()
 	s.NoError(h.Stall())
-	s.Pass(400 * time.Millisecond)
+	s.Pass(config.DefaultHostCheckPause + 200*time.Millisecond)
 	back = time.Now()
 	s.NoError(h.Resume())
 	s.Pass(scene.Calm)
 	next = s.Owner()
 	if next == h {
 		// A host check that wakes up a few milliseconds late discards the whole interval.
-		s.MissedInSteps("another host than "+h.Name+" to take the address", began, back, hostCheckInterval)
+		s.MissedInSteps("another host than "+h.Name+" to take the address", began, back, config.DefaultHostCheckInterval)
 	}
 	return next, back
 }
@@ -206,7 +207,7 @@ func TestProofWithoutAnswers(t *testing.T) {
 			tt.silence(s, h)
 			s.Store.Put(scene.PinKey(s.VIP), h.Name) // or a host without the subnet would hand the address over
 			// Without answers, only announcements tell the client where the address is.
-			procs := s.StartAll(scene.Config{VIP: "interface = \"eth0\"\nannounce { interval = \"1s\" }\n" + tt.vip})
+			procs := s.StartAll(scene.Config{VIP: "interface = \"eth0\"\n" + tt.vip})
 			s.NoError(procs[0].Kill())
 			s.Store.Remove(scene.PinKey(s.VIP))
 			next := s.TakenOver(h)

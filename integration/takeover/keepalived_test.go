@@ -74,7 +74,7 @@ func TestDefendAgainstAProgram(t *testing.T) {
 	t.Parallel()
 	scene.Tries(t, func(t *testing.T) {
 		s := scene.NewWithClients(t)
-		agents := s.StartAllOrRetry(unhurried("on_outage = \"failover\"\non_conflict = \"defend\""))
+		agents := s.StartAllOrRetry(scene.Config{VIP: "on_outage = \"failover\"\non_conflict = \"defend\""})
 		s.OwnerHeard()
 		session, began := s.Store.Session(), time.Now()
 		bindsBeside(s, agents[2].Host)

@@ -4,8 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
+
+const stolen = "lock taken from a host that does not answer"
 
 // TestCarrierLost takes the owner's cable out. Its Consul is behind the same cable,
 // so the others find out by themselves.
@@ -43,14 +46,14 @@ func TestCarrierLostTaken(t *testing.T) {
 	const handsOverAfter = 500 * time.Millisecond
 	scene.Tries(t, func(t *testing.T) {
 		s := scene.NewWithClients(t)
-		procs := s.StartAll(scene.Config{VIP: scene.QuickHostCheck})
+		procs := s.StartAll(scene.Config{VIP: "host_check { misses = 8 }"})
 		h1 := procs[0].Host
 		s.OwnerHeard()
 		unplugged := time.Now()
 		s.Faults.Unplug(h1, "eth0")
 		next := s.TakenOver(h1)
 		s.Await(scene.InState(s.InstanceOn(next), "active"))
-		if scene.Mentioned(s.InstanceOn(next), "lock taken from a host that does not answer") == 0 {
+		if scene.Mentioned(s.InstanceOn(next), stolen) == 0 {
 			s.Missed(next.Name+" to steal the lock", unplugged, unplugged.Add(handsOverAfter))
 		}
 		s.Await(noted(s, next, noteOf(h1), true))
@@ -64,14 +67,21 @@ func TestCarrierLostTaken(t *testing.T) {
 	})
 }
 
-// TestCarrierLostHandsOver is the same without a host check: the owner hands over.
-func TestCarrierLostHandsOver(t *testing.T) {
+// TestCarrierLostHandsOver is the same with the default host check, which is slower: the owner hands over.
+func TestCarrierLostHandsOver(t *testing.T) { scene.Tries(t, carrierLostHandsOver) }
+
+func carrierLostHandsOver(t *testing.T) {
 	s := scene.NewWithClients(t)
-	procs := s.StartAll(scene.Config{VIP: "host_check { misses = 0 }"})
+	procs := s.StartAll(scene.Config{})
 	h1 := procs[0].Host
 	s.Pass(scene.UnknownOwnerGone)
+	unplugged := time.Now()
 	s.Faults.Unplug(h1, "eth0")
 	next := s.TakenOver(h1)
+	s.Await(scene.InState(s.InstanceOn(next), "active"))
+	if scene.Mentioned(s.InstanceOn(next), stolen) > 0 {
+		s.Missed(h1.Name+" to hand the address over", unplugged, unplugged.Add(config.DefaultHostCheckPause))
+	}
 	s.Await(scene.Logs(procs[0], "lock transferred", 1))
 	s.Holds(scene.Logs(s.InstanceOn(next), "no station has the address", 0))
 

@@ -123,7 +123,7 @@ func TestCutOff(t *testing.T) {
 func expiresWhenCutOff(s *scene.Scene, hosts []*lab.Host) {
 	s.T.Helper()
 	owner := hosts[0]
-	p := s.StartOn(scene.Config{DeadMan: scene.LongDeadMan}, hosts...)[0]
+	p := s.StartOn(scene.Config{}, hosts...)[0]
 	cutOff(s, owner)
 	began := time.Now()
 	s.Expires(p)

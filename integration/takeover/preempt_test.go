@@ -12,9 +12,10 @@ import (
 // TestPreempt starts an instance of a better priority. It gets the address, and
 // gives it back when it stops.
 func TestPreempt(t *testing.T) {
+	t.Parallel()
 	s := scene.New(t)
 	preempt := func(priority int) scene.Config {
-		return scene.Config{VIP: fmt.Sprintf("  priority = %d\n  preempt = true\n  preempt_delay = \"1s\"", priority)}
+		return scene.Config{VIP: fmt.Sprintf("  priority = %d\n  preempt = true", priority)}
 	}
 	low := s.StartOn(preempt(200), s.Servers[0])[0]
 	high := s.Start(s.Servers[1], preempt(50))
@@ -29,7 +30,7 @@ func TestPreempt(t *testing.T) {
 func TestPrioritySignals(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
-	preempt := scene.Config{VIP: "preempt = true\npreempt_delay = \"1s\""}
+	preempt := scene.Config{VIP: "preempt = true"}
 	h1, h2 := s.Servers[0], s.Servers[1]
 	s.StartOn(preempt, h1)
 	p := s.Start(h2, preempt)

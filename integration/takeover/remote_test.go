@@ -16,10 +16,9 @@ import (
 func TestConsulAgentOfTheOwner(t *testing.T) {
 	t.Parallel()
 	s := scene.NewWithClients(t)
-	c := unhurried("")
-	owner, standby := s.StartOn(c, s.Servers[0])[0], s.Servers[1]
+	owner, standby := s.StartOn(scene.Config{}, s.Servers[0])[0], s.Servers[1]
 	session := s.Store.Session()
-	c.Consul += fmt.Sprintf("\naddress = %q", exposeConsul(s, owner.Host, owner.Host.Addr))
+	c := scene.Config{Consul: fmt.Sprintf("address = %q", exposeConsul(s, owner.Host, owner.Host.Addr))}
 
 	nameless := s.Start(standby, c)
 	s.Await(scene.Outputs(nameless, "use this host's Consul agent, or set node_name"))
@@ -44,9 +43,8 @@ func TestConsulAgentOnAnotherAddress(t *testing.T) {
 	s := scene.NewIn(t, scene.OwnLab(t, lab.Clients.Cluster()))
 	h, secondary := s.Servers[0], netip.PrefixFrom(scene.IPv4.Next(), lab.Subnet.Bits())
 	s.NoError(h.AddAddress("eth0", secondary))
-	c := unhurried("")
-	c.Consul += fmt.Sprintf("\naddress = %q", exposeConsul(s, h, secondary.Addr()))
-	owner := s.StartOn(unhurried(""), s.Servers[1])[0]
+	c := scene.Config{Consul: fmt.Sprintf("address = %q", exposeConsul(s, h, secondary.Addr()))}
+	owner := s.StartOn(scene.Config{}, s.Servers[1])[0]
 	killed := s.StartStandby(h, c)
 	s.CLI.Found(s.CLI.Doctor(h), "consul-local", "ok")
 	s.NoError(killed.Kill())

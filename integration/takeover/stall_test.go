@@ -36,7 +36,7 @@ func TestStall(t *testing.T) {
 			}
 		}
 		s := scene.NewWith(t, scene.SharedLabOf(t, lab.Clients), 20*time.Millisecond, vips...)
-		hcl, owner := s.Head(scene.Config{SessionTTL: time.Minute})+blocks, s.Servers[0]
+		hcl, owner := s.Head(scene.Config{})+blocks, s.Servers[0]
 		procs := s.StartWith(hcl, owner)
 		s.Await(s.ServesAll(owner))
 		procs = append(procs, s.StartWith(hcl, s.Servers[1:]...)...)

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 	"time"
 
@@ -45,19 +46,17 @@ func TestStart(t *testing.T) {
 }
 
 // TestLeftover starts an instance where a killed one has left its address. It has another session_ttl, so it cannot
-// adopt that. The long lifetime keeps the kernel from removing the address first.
+// adopt that.
 func TestLeftover(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)
 	h1 := s.Servers[0]
-	c := scene.Config{DeadMan: scene.LongDeadMan}
-	killed := s.StartOn(c, h1)[0]
+	killed := s.StartOn(scene.Config{}, h1)[0]
 	events := s.Addresses.Monitor(h1)
 	s.NoError(killed.Kill())
 	s.Holds(s.Addresses.AllOn(h1, s.VIP))
 
-	c.SessionTTL = scene.SessionTTL + time.Second
-	p := s.Start(h1, c)
+	p := s.Start(h1, scene.Config{Consul: fmt.Sprintf("session_ttl = %q", scene.SessionTTL+time.Second)})
 	s.Await(scene.Logs(p, "removed an address left by a previous process", 1))
 	s.Await(scene.Removed(events, s.VIP, true))
 	s.AwaitWithin(2*scene.Soon, s.OwnedBy(h1))

@@ -9,12 +9,9 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// longTTL is a session_ttl that no test waits for.
-const longTTL = 40 * time.Second
-
 // strict has a successor wait for the previous owner's TTL, and the first instance for
 // that of an owner that may have been.
-var strict = scene.Config{SessionTTL: longTTL, VIP: `takeover = "strict"`}
+var strict = scene.Config{VIP: `takeover = "strict"`}
 
 // TestStrictLostReleased has the frame get lost by which the owner says that it has
 // released the address. The successor waits for the owner's TTL, but still hears: the same
@@ -22,7 +19,7 @@ var strict = scene.Config{SessionTTL: longTTL, VIP: `takeover = "strict"`}
 func TestStrictLostReleased(t *testing.T) {
 	s := scene.NewWithClients(t)
 	h1, h2 := s.Servers[0], s.Servers[1]
-	owner := s.StartOn(scene.Config{SessionTTL: longTTL}, h1)[0]
+	owner := s.StartOn(scene.Config{}, h1)[0]
 	successor := s.StartStandby(h2, strict)
 	hears := deafen(s, h2, h1)
 	s.Stop(owner)
@@ -46,7 +43,8 @@ func TestStrictUnknownRecord(t *testing.T) {
 	t.Parallel()
 	s := scene.NewWithClients(t)
 	s.Store.Put(scene.LockKey(s.VIP), "mine")
-	p := s.Start(s.Servers[0], strict)
+	const longTTL = scene.SessionTTL + 10*time.Second // the least wait is as long as the default
+	p := s.Start(s.Servers[0], scene.Config{Consul: fmt.Sprintf("session_ttl = %q", longTTL), VIP: strict.VIP})
 	const waits = "waiting for the previous owner's TTL"
 	s.Await(scene.Logs(p, waits, 1))
 	wait := scene.Logged(p, waits)[0]

@@ -44,7 +44,7 @@ func TestHandoverAfterADefendedClaim(t *testing.T) {
 	s.Await(scene.Mentions(owner, "address conflict"))
 
 	s.Stop(owner)
-	s.Await(scene.Mentions(next, "address contested"))
+	s.AwaitWithin(scene.SessionTTL+scene.Soon, scene.Mentions(next, "address contested"))
 	s.NotContains(lab.HostsOf(s.Wire.Owned(s.VIP)), next.Host.Name)
 	leave()
 	s.AwaitWithin(scene.BackOff+scene.Soon, s.OwnedBy(next.Host))

@@ -110,8 +110,7 @@ func TestWaitBesideALostCarrier(t *testing.T) {
 // startWaiting starts agents as the shipped unit does. The first host must be the one that has the addresses.
 func startWaiting(s *scene.Scene, vip string, hosts ...*lab.Host) (agents []*lab.Process) {
 	s.T.Helper()
-	c := unhurried(vip)
-	c.Env = []string{"WAIT_IF_BOUND=true"}
+	c := scene.Config{VIP: vip, Env: []string{"WAIT_IF_BOUND=true"}}
 	for _, h := range hosts {
 		agents = append(agents, s.Start(h, c))
 		s.Await(scene.Mentions(s.InstanceOn(h), "session created"))
