@@ -168,7 +168,8 @@ var goodSources = []struct {
 			return config.Check{Name: name, Interval: time.Second, Timeout: 900 * time.Millisecond, Rise: 3, Fall: 2}
 		}
 		text, quick, ok := usual("text"), usual("quick"), usual("ok")
-		text.HTTP, text.ExpectText, text.Interval = "http://[::1]:8080", "pong", 300*time.Millisecond
+		text.HTTP, text.ExpectText = "http://[::1]:8080", "pong"
+		text.Timeout, text.Retry, text.Fall = 1500*time.Millisecond, 20*time.Millisecond, 1
 		quick.TCP, quick.Interval = "localhost:443", 200*time.Millisecond
 		ok.Command = []string{"/usr/local/bin/ok", "-q"}
 		c.Checks = []config.Check{{

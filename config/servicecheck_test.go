@@ -45,19 +45,26 @@ func TestACheckRefusesTheKeysOfOtherKinds(t *testing.T) {
 
 func TestTimesOfACheck(t *testing.T) {
 	const ms, http, tcp = time.Millisecond, `http = "http://127.0.0.1/"`, `tcp = "127.0.0.1:80"`
-	for keys, want := range map[string]struct{ interval, timeout time.Duration }{
-		http:                         {300 * ms, 900 * ms},
-		tcp:                          {time.Second, 900 * ms},
-		`service = "web"`:            {time.Second, 900 * ms},
-		`command = ["true"]`:         {time.Second, 900 * ms},
-		http + `; interval = "2s"`:   {2 * time.Second, 900 * ms},
-		tcp + `; interval = "200ms"`: {200 * ms, 900 * ms},
-		http + `; timeout = "2s"`:    {300 * ms, 2 * time.Second},
-		tcp + `; timeout = "200ms"`:  {time.Second, 200 * ms},
+	type times struct {
+		interval, timeout, retry time.Duration
+		fall                     int
+	}
+	for keys, want := range map[string]times{
+		http:                                    {time.Second, 1500 * ms, 20 * ms, 1},
+		http + `; interval = null; fall = null`: {time.Second, 1500 * ms, 20 * ms, 1},
+		http + `; timeout = "2s"`:               {time.Second, 2 * time.Second, 20 * ms, 1},
+		http + `; rise = 1`:                     {time.Second, 1500 * ms, 20 * ms, 1},
+		http + `; interval = "300ms"`:           {300 * ms, 900 * ms, 0, 2},
+		http + `; fall = 1`:                     {time.Second, 900 * ms, 0, 1},
+		tcp:                                     {time.Second, 900 * ms, 0, 2},
+		tcp + `; interval = "200ms"`:            {200 * ms, 900 * ms, 0, 2},
+		tcp + `; timeout = "200ms"`:             {time.Second, 200 * ms, 0, 2},
+		`service = "web"`:                       {time.Second, 900 * ms, 0, 1},
+		`command = ["true"]`:                    {time.Second, 900 * ms, 0, 2},
 	} {
 		cfg, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\n%s\n}", strings.ReplaceAll(keys, ";", "\n")))
 		require.NoError(t, err)
-		assert.Equal(t, want.interval, cfg.Checks[0].Interval, keys)
-		assert.Equal(t, want.timeout, cfg.Checks[0].Timeout, keys)
+		c := cfg.Checks[0]
+		assert.Equal(t, want, times{c.Interval, c.Timeout, c.Retry, c.Fall}, keys)
 	}
 }

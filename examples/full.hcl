@@ -126,14 +126,16 @@ check "traefik" {
   expect          = null
 
   # The time between two runs, 100ms to 1h, and how long one may take, 1ms to 1h.
-  # Runs never overlap: a long one delays the next. Without http, interval is 1s by default.
-  interval = "300ms"
-  timeout  = "900ms"
+  # Runs never overlap: a long one delays the next. Unset: 1s and 900ms.
+  interval = null
+  timeout  = null
 
   # How many runs in a row, 1 to 100, must succeed before the service is fit, and fail
-  # before it is not. Before the first ones it is not fit.
+  # before it is not. Before the first ones it is not fit. Unset, fall is 2.
+  # An http check with neither interval nor fall decides in one run of up to 1.5s,
+  # which repeats a failed request after 20ms.
   rise = 3
-  fall = 2
+  fall = null
 }
 
 # A program that is run when something happens to an address on this host. The hooks of

@@ -19,7 +19,7 @@ type serviceCheck struct {
 
 var (
 	// defaultCheck stands for a block without any timing. The interval only tells when the server must fail.
-	defaultCheck = serviceCheck{interval: config.DefaultHTTPInterval}
+	defaultCheck = serviceCheck{interval: config.DefaultCheckInterval}
 	// vrrpScript has the defaults of keepalived's vrrp_script.
 	vrrpScript = serviceCheck{interval: time.Second, timeout: time.Second, rise: 1, fall: 1, script: true}
 )
@@ -96,7 +96,7 @@ func (f findings) serviceSection() string {
 
 const serviceText = `
 A figure is the time in which a client gets no page from nginx, in milliseconds. Most of it passes until
-[the check](../guides/services.md) fails. The first two columns have an ` + "`http`" + ` check with the defaults.
+[the check](../guides/services.md) fails. The first two columns have an ` + "`http`" + ` check with the defaults, which asks once a second.
 ` + "The last three run `curl` with the defaults of `vrrp_script`" + `: once a second, and one failure counts.
 
 `

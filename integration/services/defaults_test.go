@@ -28,10 +28,10 @@ func startSlowSite(s *scene.Scene, h *lab.Host) *slowSite {
 	return site
 }
 
-// TestBareHTTPCheck has a check without timings bear a busy site, and notice its crash within a second.
+// TestBareHTTPCheck has a check without timings bear a busy site, and notice its crash in the next run.
 func TestBareHTTPCheck(t *testing.T) {
 	const (
-		busy, crashWithin = 750 * time.Millisecond, time.Second
+		busy, crashWithin = 1200 * time.Millisecond, 1300 * time.Millisecond
 		notFit            = "a service is not fit"
 	)
 	scene.Tries(t, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestBareHTTPCheck(t *testing.T) {
 		owner := s.InstanceOn(h1)
 
 		site.delay.Store(int64(busy))
-		s.Pass(6 * busy)
+		s.Pass(4 * busy)
 		site.delay.Store(0)
 		s.Pass(busy)
 		for _, verdict := range scene.Logged(owner, notFit) {

@@ -85,10 +85,10 @@ func Private(cfg *config.Config) Settings {
 	s["log_level"], s["log_json"], s["node_name"] = cfg.LogLevel.String(), fmt.Sprint(cfg.LogJSON), cfg.NodeName
 	s["http"], s["service"] = fmt.Sprint(cfg.HTTP), cfg.Consul.Service
 	maps.Copy(s, Own(cfg))
-	// These lists are part of the form: a new field of a block needs a key of its own.
+	// These lists are part of the form: a new field of a block follows them, and only if it is set.
 	for _, c := range cfg.Required() {
 		s[CheckKey(c.Name)] = digest(fmt.Sprintf("%q %v", []any{c.HTTP, c.Header, c.ExpectText, c.TCP, c.Command, c.Service, c.Interface, c.Process},
-			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}))
+			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}) + textIf(c.Retry > 0, c.Retry))
 	}
 	for _, h := range cfg.Hooks {
 		s[fmt.Sprintf("hook %q", h.Name)] = digest(fmt.Sprintf("%q %v", h.Command, []any{h.On, h.Timeout, h.VIPs, h.Groups}))

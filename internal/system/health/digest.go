@@ -22,9 +22,10 @@ func Digest(c config.Check) string {
 		Service, Interface, Process string
 		Interval, Timeout           time.Duration
 		Rise, Fall                  int
+		Retry                       time.Duration `json:",omitzero"`
 	}{
 		c.Name, c.HTTP, c.Header, c.TLSSkipVerify, c.ExpectStatus, c.ExpectText, c.TCP, c.Command,
-		c.Service, c.Interface, c.Process, c.Interval, c.Timeout, c.Rise, c.Fall,
+		c.Service, c.Interface, c.Process, c.Interval, c.Timeout, c.Rise, c.Fall, c.Retry,
 	})
 	return fmt.Sprintf("%.8x", sha256.Sum256(definition))
 }

@@ -1,0 +1,96 @@
+package services
+
+// An http check without timings, against servers as people set them up.
+
+import (
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+const (
+	becameFit   = "a service is fit"
+	becameUnfit = "a service is not fit"
+)
+
+// lastPort gives the servers of tests that run side by side ports of their own.
+var lastPort atomic.Int32
+
+func nextPort() int { return 8400 + int(lastPort.Add(1)) }
+
+// serve runs a server on a host, and waits until it listens at a port. It does not connect, which would count as a visit.
+func serve(s *scene.Scene, h *lab.Host, port int, args ...string) *lab.Process {
+	s.T.Helper()
+	p := s.Launch(h, args[0], lab.Command{Args: args})
+	s.Await(scene.Expect(fmt.Sprint(args[0], " to listen on ", h.Name), func() error {
+		_, err := h.Run(s.T.Context(), lab.Command{Args: []string{"sh", "-c", fmt.Sprintf("ss -Hltn sport = %d | grep -q .", port)}})
+		return err
+	}))
+	return p
+}
+
+// fileOn writes a file into the scene's directory on a host, and returns its path.
+func fileOn(s *scene.Scene, h *lab.Host, name, text string) string {
+	s.T.Helper()
+	file, err := h.WriteFile(filepath.Join(s.Name+"-files", name), []byte(text))
+	s.NoError(err)
+	return file
+}
+
+// serveNginx runs nginx with these lines in its http block. They must listen at the port.
+func serveNginx(s *scene.Scene, h *lab.Host, port int, lines string) *lab.Process {
+	s.T.Helper()
+	file := fileOn(s, h, fmt.Sprint(port, "/nginx.conf"), scene.NginxHead+lines+"\n}\n")
+	return serve(s, h, port, "nginx", "-e", "stderr", "-p", filepath.Dir(file), "-c", file)
+}
+
+// startChecking starts an agent on each host whose address requires a check with these lines. The first host becomes the owner.
+func startChecking(s *scene.Scene, lines string) {
+	s.T.Helper()
+	startServices(s, "check \"web\" {\n"+lines+"\n}\n", scene.RequireWeb)
+	for _, h := range s.Servers {
+		s.Await(fit(s, h))
+	}
+}
+
+// neverUnfit requires that no check has failed on any host.
+func neverUnfit(s *scene.Scene) {
+	s.T.Helper()
+	for _, h := range s.Servers {
+		s.Empty(scene.Logged(s.InstanceOn(h), becameUnfit), "failures on %s", h.Name)
+	}
+}
+
+// rateLimit lets each visitor fetch two files a second.
+const rateLimit = `
+  limit_req_zone $binary_remote_addr zone=visitors:1m rate=2r/s;
+  server {
+    listen %d;
+    root %s;
+    limit_req zone=visitors;
+  }`
+
+func TestCheckStaysBelowARateLimit(t *testing.T) {
+	t.Parallel()
+	scene.Tries(t, func(t *testing.T) {
+		s, port := scene.New(t), nextPort()
+		sites := map[*lab.Host]*lab.Process{}
+		for _, h := range s.Servers {
+			sites[h] = serveNginx(s, h, port, fmt.Sprintf(rateLimit, port, filepath.Dir(fileOn(s, h, "index.html", h.Name))))
+		}
+		startChecking(s, fmt.Sprintf(`http = "http://127.0.0.1:%d/index.html"`, port))
+		for _, h := range s.Servers { // nginx sees a request that was delayed closer to the next one
+			for _, verdict := range scene.Logged(s.InstanceOn(h), becameUnfit) {
+				s.Missed("a request in its second", verdict.Time().Add(-2*time.Second), verdict.Time())
+			}
+		}
+
+		s.NoError(sites[s.Servers[0]].Kill())
+		s.TakenOver(s.Servers[0])
+	})
+}
