@@ -94,3 +94,39 @@ func TestCheckStaysBelowARateLimit(t *testing.T) {
 		s.TakenOver(s.Servers[0])
 	})
 }
+
+// byName passes TLS on to the shop if the handshake names it, and otherwise to a welcome page.
+const byName = `defaults
+    mode tcp
+    timeout connect 2s
+    timeout client 10s
+    timeout server 10s
+listen tls
+    bind :%d
+    tcp-request inspect-delay 2s
+    tcp-request content accept if { req.ssl_hello_type 1 }
+    use-server shop if { req.ssl_sni -m end shop.test }
+    server shop 127.0.0.1:%d weight 0
+    server welcome 127.0.0.1:%d
+`
+
+func TestCheckNamesItsSiteToAProxy(t *testing.T) {
+	t.Parallel()
+	s, proxy, shop, welcome := scene.New(t), nextPort(), nextPort(), nextPort()
+	certs, err := lab.NewCertificates(t.TempDir())
+	s.NoError(err)
+	https := func(h *lab.Host, port int) *lab.Process {
+		return serveNginx(s, h, port, fmt.Sprintf("server { listen %d ssl; ssl_certificate %s; ssl_certificate_key %s; return 200; }",
+			port, certs.Server.Cert, certs.Server.Key))
+	}
+	shops := map[*lab.Host]*lab.Process{}
+	for _, h := range s.Servers {
+		shops[h] = https(h, shop)
+		https(h, welcome)
+		serve(s, h, proxy, "haproxy", "-db", "-f", fileOn(s, h, "haproxy.cfg", fmt.Sprintf(byName, proxy, shop, welcome)))
+	}
+	startChecking(s, fmt.Sprintf("http = \"https://127.0.0.1:%d/\"\nheader = { Host = \"shop.test\" }\ntls_skip_verify = true", proxy))
+
+	s.NoError(shops[s.Servers[0]].Kill())
+	s.TakenOver(s.Servers[0])
+}

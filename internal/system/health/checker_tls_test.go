@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
@@ -59,12 +58,13 @@ func TestHostHeaderAsTheTLSName(t *testing.T) {
 		asked                  []string
 		reason                 string // empty: fit
 	}{
-		"a server that needs no name": {header: "example.com", asked: []string{""}},
-		"a server that needs it":      {accepts: "example.com", header: "example.com", asked: []string{"", "example.com"}},
-		"a header with a port":        {accepts: "example.com", header: "example.com:8443", asked: []string{"", "example.com"}},
-		"another site":                {accepts: "example.com", header: "example.org", asked: []string{"", "example.org"}, reason: "tls: internal error"},
+		"only the default site works": {header: "example.com", asked: []string{"example.com"}, reason: "tls: internal error"},
+		"a server that needs it":      {accepts: "example.com", header: "example.com", asked: []string{"example.com"}},
+		"a header with a port":        {accepts: "example.com", header: "example.com:8443", asked: []string{"example.com"}},
+		"another site":                {accepts: "example.com", header: "example.org", asked: []string{"example.org"}, reason: "tls: internal error"},
 		"no header":                   {accepts: "example.com", asked: []string{""}, reason: "tls: internal error"},
-		"a name in the URL":           {accepts: "example.com", inURL: "localhost", header: "example.com", asked: []string{"localhost"}, reason: "tls: internal error"},
+		"a name in the URL":           {accepts: "example.com", inURL: "localhost", header: "example.com", asked: []string{"example.com"}},
+		"a name in the URL, verified": {accepts: "example.com", inURL: "localhost", header: "example.com", verify: true, asked: []string{"localhost"}, reason: "tls: internal error"},
 		"an unknown authority":        {accepts: "example.com", header: "example.com", verify: true, asked: []string{"", "example.com"}, reason: "unknown authority"},
 		"another certificate":         {accepts: "secret.test", header: "secret.test", verify: true, asked: []string{"", "secret.test"}, reason: "not valid for the Host header"},
 	} {
@@ -114,24 +114,46 @@ func apache(t *testing.T, serve http.HandlerFunc) (url string, asked func() []st
 	}
 }
 
+// trusting runs a test again in a process that trusts the certificate of httptest's servers, because a process reads its
+// authorities only once. It reports whether this is that process.
+func trusting(t *testing.T) bool {
+	const trusted = "trusted.pem"
+	if filepath.Base(os.Getenv("SSL_CERT_FILE")) == trusted {
+		return true
+	}
+	server := httptest.NewTLSServer(nil) // all have the same certificate
+	defer server.Close()
+	file := filepath.Join(t.TempDir(), trusted)
+	require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	t.Setenv("SSL_CERT_FILE", file)
+	out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return false
+}
+
 func TestHostHeaderAsTheTLSNameAfter421(t *testing.T) {
+	if !trusting(t) {
+		return
+	}
 	for name, tt := range map[string]struct {
-		inURL, header string
-		expect        int
-		asked         []string
-		reason        string // empty: fit
+		header string
+		skip   bool
+		expect int
+		asked  []string
+		reason string // empty: fit
 	}{
 		"the second site":       {header: "example.com", asked: []string{"", "example.com"}},
 		"a header with a port":  {header: "example.com:8443", asked: []string{"", "example.com"}},
-		"a name in the URL":     {inURL: "localhost", header: "example.com", asked: []string{"localhost", "example.com"}},
+		"any certificate":       {header: "example.com", skip: true, asked: []string{"example.com"}},
 		"another status is due": {header: "example.com", expect: 204, asked: []string{"", "example.com"}, reason: "status 200 OK, expected 204"},
 		"421 is expected":       {header: "example.com", expect: 421, asked: []string{""}},
-		"421 again":             {header: "example.org", asked: []string{"", "example.org"}, reason: "status 421 Misdirected Request"},
+		"421 again":             {header: "www.example.com", asked: []string{"", "www.example.com"}, reason: "status 421 Misdirected Request"},
+		"another certificate":   {header: "other.test", asked: []string{""}, reason: "tls: the certificate is not valid for the Host header"},
 		"no header":             {asked: []string{""}, reason: "status 421 Misdirected Request"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			url, asked := apache(t, func(http.ResponseWriter, *http.Request) {})
-			c := config.Check{HTTP: strings.Replace(url, "127.0.0.1", cmp.Or(tt.inURL, "127.0.0.1"), 1), TLSSkipVerify: true, ExpectStatus: tt.expect}
+			c := config.Check{HTTP: url, TLSSkipVerify: tt.skip, ExpectStatus: tt.expect}
 			if tt.header != "" {
 				c.Header = map[string]string{"Host": tt.header}
 			}
@@ -146,41 +168,24 @@ func TestHostHeaderAsTheTLSNameAfter421(t *testing.T) {
 	}
 }
 
-// The request after a 421 verifies the certificate as the first one does, which here succeeds in either case.
-func TestVerificationAfter421(t *testing.T) {
-	const trusted = "trusted.pem"
-	if filepath.Base(os.Getenv("SSL_CERT_FILE")) != trusted { // a process reads its authorities only once
-		server := httptest.NewTLSServer(nil) // all have the same certificate
-		defer server.Close()
-		file := filepath.Join(t.TempDir(), trusted)
-		require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
-		t.Setenv("SSL_CERT_FILE", file)
-		out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$").CombinedOutput()
-		require.NoError(t, err, "%s", out)
+func TestRequestAfter421EndsWithItsRun(t *testing.T) {
+	if !trusting(t) {
 		return
 	}
-	url, asked := apache(t, func(http.ResponseWriter, *http.Request) {})
-	check := func(site string, skip bool) error {
-		return run(t, config.Check{HTTP: url, TLSSkipVerify: skip, Header: map[string]string{"Host": site}})
-	}
-	assert.NoError(t, check("example.com", false))
-	assert.EqualError(t, check("other.test", false), "tls: the certificate is not valid for the Host header")
-	assert.EqualError(t, check("other.test", true), "status 421 Misdirected Request")
-	assert.Equal(t, []string{"", "example.com", "", "", "other.test"}, asked())
-}
-
-func TestRequestAfter421EndsWithItsRun(t *testing.T) {
 	url, _ := apache(t, func(_ http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 		// A return would answer 200, which the client can still read between its close_notify and closing the socket.
 		panic(http.ErrAbortHandler)
 	})
-	c := config.Check{HTTP: url, TLSSkipVerify: true, Header: map[string]string{"Host": "example.com"}, Timeout: time.Second}
+	c := config.Check{HTTP: url, Header: map[string]string{"Host": "example.com"}, Timeout: time.Second}
 	require.ErrorIs(t, run(t, c), errTimeout)
 }
 
 // Another request would be the same as the first.
 func TestNoSecondRequestAfter421(t *testing.T) {
+	if !trusting(t) {
+		return
+	}
 	for name, start := range map[string]func(*httptest.Server){
 		"without TLS": (*httptest.Server).Start,
 		"the handshake had the name": func(s *httptest.Server) {
@@ -202,7 +207,7 @@ func TestNoSecondRequestAfter421(t *testing.T) {
 			server.Config.ErrorLog = log.New(io.Discard, "", 0)
 			start(server)
 			defer server.Close()
-			c := config.Check{HTTP: server.URL, TLSSkipVerify: true, Header: map[string]string{"Host": "example.com"}}
+			c := config.Check{HTTP: server.URL, Header: map[string]string{"Host": "example.com"}}
 			require.EqualError(t, run(t, c), "status 421 Misdirected Request")
 			assert.EqualValues(t, 1, requests.Load())
 		})
