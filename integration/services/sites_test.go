@@ -5,6 +5,7 @@ package services
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,10 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-const (
-	becameFit   = "a service is fit"
-	becameUnfit = "a service is not fit"
-)
+const becameUnfit = "a service is not fit"
 
 // lastPort gives the servers of tests that run side by side ports of their own.
 var lastPort atomic.Int32
@@ -55,14 +53,6 @@ func startChecking(s *scene.Scene, lines string) {
 	startServices(s, "check \"web\" {\n"+lines+"\n}\n", scene.RequireWeb)
 	for _, h := range s.Servers {
 		s.Await(fit(s, h))
-	}
-}
-
-// neverUnfit requires that no check has failed on any host.
-func neverUnfit(s *scene.Scene) {
-	s.T.Helper()
-	for _, h := range s.Servers {
-		s.Empty(scene.Logged(s.InstanceOn(h), becameUnfit), "failures on %s", h.Name)
 	}
 }
 
@@ -129,4 +119,49 @@ func TestCheckNamesItsSiteToAProxy(t *testing.T) {
 
 	s.NoError(shops[s.Servers[0]].Kill())
 	s.TakenOver(s.Servers[0])
+}
+
+// terminatesTLS gives the page behind it a connection as soon as the handshake is done.
+const terminatesTLS = `listen tls
+    timeout connect 2s
+    timeout client 10s
+    timeout server 10s
+    bind :%d ssl crt %s
+    server page 127.0.0.1:%d
+`
+
+// TestCheckOfAPageThatAnswersFirst has checks run quickly, and count each failure.
+func TestCheckOfAPageThatAnswersFirst(t *testing.T) {
+	t.Parallel()
+	for _, scheme := range []string{"http", "https"} {
+		t.Run(scheme, func(t *testing.T) {
+			t.Parallel()
+			const checks, runs = 10, 500
+			s, port := scene.New(t), nextPort()
+			h := s.Servers[0]
+			page := serve(s, h, port, "perl", fileOn(s, h, "page.pl", scene.ReadFile(t, "testdata", "answers-first.pl")), fmt.Sprint(port))
+			if scheme == "https" {
+				certs, err := lab.NewCertificates(t.TempDir())
+				s.NoError(err)
+				pem, front := fileOn(s, h, "site.pem", scene.ReadFile(t, certs.Server.Cert)+scene.ReadFile(t, certs.Server.Key)), nextPort()
+				serve(s, h, front, "haproxy", "-db", "-f", fileOn(s, h, "haproxy.cfg", fmt.Sprintf(terminatesTLS, front, pem, port)))
+				port = front
+			}
+			var blocks, names string
+			for i := range checks {
+				names += fmt.Sprintf(`"c%d", `, i)
+				blocks += fmt.Sprintf("check \"c%d\" {\nhttp = \"%s://127.0.0.1:%d/\"\ntls_skip_verify = true\n"+
+					"interval = \"100ms\"\ntimeout = \"10s\"\nrise = 1\nfall = 1\n}\n", i, scheme, port)
+			}
+			agent := s.StartFrom(h, s.Configure(h, s.HCL(scene.Config{VIP: "require = [" + names + "]"})+blocks))
+			s.AwaitWithin(2*scene.Soon, scene.Expect("the page's answers", func() error {
+				if n := strings.Count(page.String(), "answered"); n < runs {
+					return fmt.Errorf("%d of %d", n, runs)
+				}
+				return nil
+			}))
+			s.Empty(scene.Logged(agent, becameUnfit))
+			s.Await(s.OwnedBy(h))
+		})
+	}
 }
