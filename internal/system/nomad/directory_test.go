@@ -38,13 +38,16 @@ func TestCloseAllocation(t *testing.T) {
 				require.NoError(t, os.MkdirAll(filepath.Join(dir, sub), 0o777))
 			}
 			require.NoError(t, os.Chmod(dir, tt.before))
+			require.NoError(t, os.Chmod(filepath.Join(dir, "vip"), open))
 			t.Setenv("NOMAD_ALLOC_DIR", filepath.Join(dir, "alloc"))
 			t.Setenv("NOMAD_TASK_NAME", "vip")
 
 			require.NoError(t, CloseAllocation(t.Context()))
-			info, err := os.Stat(dir)
-			require.NoError(t, err)
-			assert.Equal(t, tt.now, info.Mode().Perm())
+			for _, path := range []string{dir, filepath.Join(dir, "vip")} {
+				info, err := os.Stat(path)
+				require.NoError(t, err)
+				assert.Equal(t, tt.now, info.Mode().Perm(), path)
+			}
 		})
 	}
 }
