@@ -39,7 +39,7 @@ func TestACheckRefusesTheKeysOfOtherKinds(t *testing.T) {
 			continue
 		}
 		_, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\ntcp = \"127.0.0.1:80\"\n%s = \"x\"\n}", key))
-		assert.Regexp(t, "applies only to a check with http|already sets", fmt.Sprint(err), "%s is missing from httpOnly or from oneTarget", key)
+		assert.Regexp(t, "applies only to a check with (http|command)|already sets", fmt.Sprint(err), "%s is missing from onlyWith or from oneTarget", key)
 	}
 }
 

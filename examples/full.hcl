@@ -119,6 +119,9 @@ check "traefik" {
   interface = null
   process   = null
 
+  # With command: the user that runs it, as "USER" or "USER:GROUP". Unset: the agent's.
+  user = null
+
   # With http: request headers; whether any certificate will do; and what to expect, a
   # status such as 204 or a text in the answer. Unset: any status from 200 to 299.
   header          = null
@@ -156,6 +159,9 @@ hook "notify" {
 
   # The program and its arguments, without a shell.
   command = ["/etc/consul-vip/notify.sh"]
+
+  # The user that runs it, as "USER" or "USER:GROUP". Unset: the agent's.
+  user = null
 
   # How long a run may take, 100ms to 5m; then it is killed with its children.
   timeout = "5s"

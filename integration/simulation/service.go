@@ -55,16 +55,16 @@ func drawLocalCheck(draw *rand.Rand, cfg *config.Config) {
 }
 
 // runProgram runs the command of a check or of a hook.
-func (p *process) runProgram(ctx context.Context, args, env []string) command.Result {
-	if args[0] != probeProgram {
-		return p.diary.run(ctx, args, env)
+func (p *process) runProgram(ctx context.Context, s command.Spec) command.Result {
+	if s.Args[0] != probeProgram {
+		return p.diary.run(ctx, s.Args, s.Env)
 	}
 	if err := p.gate.pass(); err != nil {
 		return command.Result{Err: err}
 	}
 	p.host.cluster.mu.Lock()
 	defer p.host.cluster.mu.Unlock()
-	if reason := p.host.failure(args[1]); reason != "" {
+	if reason := p.host.failure(s.Args[1]); reason != "" {
 		return command.Result{Err: errors.New(reason)}
 	}
 	return command.Result{}

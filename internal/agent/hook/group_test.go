@@ -30,11 +30,11 @@ const bothAddrs = " web 10.77.0.100 fd77::100"
 func grouped(t *testing.T, hooks []config.Hook, test func(r *run)) {
 	synctest.Test(t, func(*testing.T) {
 		r := &run{}
-		r.Runner = New(hclog.NewNullLogger(), func(_ context.Context, args, env []string) command.Result {
+		r.Runner = New(hclog.NewNullLogger(), func(_ context.Context, s command.Spec) command.Result {
 			r.mu.Lock()
-			r.ran = append(r.ran, strings.Join([]string{value(env, "EVENT"), value(env, "ADDRESS") + value(env, "GROUP"), value(env, "ADDRESSES")}, " "))
+			r.ran = append(r.ran, strings.Join([]string{value(s.Env, "EVENT"), value(s.Env, "ADDRESS") + value(s.Env, "GROUP"), value(s.Env, "ADDRESSES")}, " "))
 			r.mu.Unlock()
-			if args[0] == "slow" {
+			if s.Args[0] == "slow" {
 				time.Sleep(3 * time.Second)
 			}
 			return command.Result{}

@@ -44,12 +44,12 @@ type run struct {
 	stop func()
 }
 
-func (r *run) start(ctx context.Context, args, env []string) command.Result {
+func (r *run) start(ctx context.Context, s command.Spec) command.Result {
 	r.mu.Lock()
 	r.runs++
 	r.most = max(r.most, r.runs)
 	takes, fails := r.takes, r.fails
-	r.ran = append(r.ran, strings.Join(append(slices.Clone(args), value(env, "EVENT"), value(env, "SKIPPED"), value(env, "ADDRESS")), " "))
+	r.ran = append(r.ran, strings.Join(append(slices.Clone(s.Args), value(s.Env, "EVENT"), value(s.Env, "SKIPPED"), value(s.Env, "ADDRESS")), " "))
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
@@ -293,9 +293,9 @@ func TestInsistEndsWithTheOwnership(t *testing.T) {
 // Only the hooks that failed are run again.
 func TestInsistRetriesOnlyFailedHooks(t *testing.T) {
 	bubble(t, hooks(5*time.Second, "a", "b"), func(r *run) {
-		r.program = func(ctx context.Context, args, env []string) command.Result {
-			result := r.start(ctx, args, env)
-			if args[0] == "b" && len(r.ran) < 4 {
+		r.program = func(ctx context.Context, s command.Spec) command.Result {
+			result := r.start(ctx, s)
+			if s.Args[0] == "b" && len(r.ran) < 4 {
 				result.Err = errors.New("status 500")
 			}
 			return result

@@ -17,7 +17,7 @@ import (
 
 // A new key of a check may need what doctor lacks, as service needs Consul. readResults must then say so, and not run the check.
 func TestReadResultsKnowsEveryKeyOfACheck(t *testing.T) {
-	options := []string{"Name", "Header", "TLSSkipVerify", "ExpectStatus", "ExpectText", "Interval", "Timeout", "Rise", "Fall"}
+	options := []string{"Name", "Header", "TLSSkipVerify", "ExpectStatus", "ExpectText", "Interval", "Timeout", "Retry", "Rise", "Fall", "User"}
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	targets := map[string]struct {

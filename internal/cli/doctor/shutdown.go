@@ -61,7 +61,7 @@ func (f *Facts) readShutdown(ctx context.Context) {
 	defer cancel()
 	unit := findConsulUnit(ctx)
 	// Unlike show, this keeps every ExecStop.
-	shown := command.Run(ctx, []string{"systemctl", "show", unit, "--property=ExecStop,LoadState"}, nil).Output
+	shown := command.Run(ctx, command.Spec{Args: []string{"systemctl", "show", unit, "--property=ExecStop,LoadState"}}).Output
 	program, err := os.Executable()
 	if err == nil && assignments(shown)["LoadState"] == "loaded" {
 		f.Shutdown = &consulShutdown{Unit: unit, ExecStop: shown, Program: program}

@@ -88,10 +88,10 @@ func Private(cfg *config.Config) Settings {
 	// These lists are part of the form: a new field of a block follows them, and only if it is set.
 	for _, c := range cfg.Required() {
 		s[CheckKey(c.Name)] = digest(fmt.Sprintf("%q %v", []any{c.HTTP, c.Header, c.ExpectText, c.TCP, c.Command, c.Service, c.Interface, c.Process},
-			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}) + textIf(c.Retry > 0, c.Retry))
+			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}) + textIf(c.Retry > 0, c.Retry) + c.User)
 	}
 	for _, h := range cfg.Hooks {
-		s[fmt.Sprintf("hook %q", h.Name)] = digest(fmt.Sprintf("%q %v", h.Command, []any{h.On, h.Timeout, h.VIPs, h.Groups}))
+		s[fmt.Sprintf("hook %q", h.Name)] = digest(fmt.Sprintf("%q %v", h.Command, []any{h.On, h.Timeout, h.VIPs, h.Groups}) + h.User)
 	}
 	for _, p := range cfg.Pools {
 		s[fmt.Sprintf("pool %q", p.Name)] = digest(fmt.Sprint(p.Addresses, p.Services))

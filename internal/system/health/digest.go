@@ -23,9 +23,10 @@ func Digest(c config.Check) string {
 		Interval, Timeout           time.Duration
 		Rise, Fall                  int
 		Retry                       time.Duration `json:",omitzero"`
+		User                        string        `json:",omitzero"`
 	}{
 		c.Name, c.HTTP, c.Header, c.TLSSkipVerify, c.ExpectStatus, c.ExpectText, c.TCP, c.Command,
-		c.Service, c.Interface, c.Process, c.Interval, c.Timeout, c.Rise, c.Fall, c.Retry,
+		c.Service, c.Interface, c.Process, c.Interval, c.Timeout, c.Rise, c.Fall, c.Retry, c.User,
 	})
 	return fmt.Sprintf("%.8x", sha256.Sum256(definition))
 }

@@ -25,7 +25,7 @@ func TestDigestKeepsItsForm(t *testing.T) {
 
 func TestDigestCoversEachField(t *testing.T) {
 	full := releasedCheck // set newer fields in this copy
-	full.Retry = time.Millisecond
+	full.Retry, full.User = time.Millisecond, "web"
 	for field := range reflect.TypeOf(full).Fields() {
 		without := full
 		reflect.ValueOf(&without).Elem().FieldByIndex(field.Index).SetZero()
