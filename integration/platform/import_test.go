@@ -7,9 +7,9 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// usersOfScripts names a user in each way that keepalived has. Each script notes its name, user and group.
+// usersOfScripts names users, or leaves that to enable_script_security. Each script notes its name, user and group.
 const usersOfScripts = `global_defs {
-  script_user nobody
+  enable_script_security
 }
 vrrp_script global {
   script "/usr/local/bin/note global"
@@ -32,8 +32,8 @@ vrrp_instance WEB {
 }
 `
 
-// TestImportedScriptsKeepTheirUsers runs the result of import under the unit. In the sandbox, no script runs and the log says
-// why. With the drop-in, each has the user that keepalived's file names.
+// TestImportedScriptsKeepTheirUsers runs the result of import under the unit. The agent does not start in the sandbox, nor while
+// a user is missing, and the log says why. Then each script has the same user as under keepalived.
 func TestImportedScriptsKeepTheirUsers(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
@@ -46,19 +46,20 @@ func TestImportedScriptsKeepTheirUsers(t *testing.T) {
 	writeEtc(b, strings.Replace(s.Head(scene.Config{}), "log_json = true\n", "", 1))
 	r.does(b, "chmod 755 /usr/local/bin/note; install -m 666 /dev/null /run/notes")
 	said := r.does(b, "consul-vip import /root/keepalived.conf 2>&1 >/etc/consul-vip/imported.hcl")
-	s.Equal(4, strings.Count(said, "fails unless the agent is root"), said)
+	s.Equal(2, strings.Count(said, "only as keepalived_script, which this host lacks"), said)
 
-	b.Does("systemctl", "start", scene.Unit)
-	s.Await(checksAre(b, map[string]bool{"global": false, "own": false}))
-	s.Await(s.OwnedBy(b.Host)) // because the scripts have weights
-	for _, script := range []string{"check=global", "check=own", "hook=WEB-master", "hook=WEB-notify-master"} {
-		s.Await(r.prints(b, "journalctl --priority=warning --unit="+scene.Unit+" | grep 'runuser: .*root'", script))
+	startFails := func(why string) {
+		fails(b, "systemctl", "restart", scene.Unit)
+		s.Await(r.prints(b, "journalctl --unit="+scene.Unit, `check "global": `+why))
+		s.Empty(b.Does("cat", "/run/notes"))
 	}
-	s.Empty(b.Does("cat", "/run/notes"))
-
-	b.Does("systemctl", "stop", scene.Unit) // a restart would run no hook
+	startFails("the agent may not change the user.*remove the key user.*" + withoutSandbox)
+	b.Does("systemctl", "stop", scene.Unit)
 	r.does(b, said[strings.LastIndex(said, "\n  "):])
-	b.Does("systemctl", "start", scene.Unit)
+	startFails("its user is not in /etc/passwd")
+
+	r.does(b, "useradd --system keepalived_script") // systemd keeps trying
 	s.Await(checksAre(b, map[string]bool{"global": true, "own": true}))
-	s.Await(r.prints(b, "LC_ALL=C sort -u /run/notes", "^global nobody nogroup\nnotify nobody nogroup\nnotify_master bin bin\nown daemon adm\n$"))
+	s.Await(r.prints(b, "LC_ALL=C sort -u /run/notes",
+		"^global keepalived_script keepalived_script\nnotify keepalived_script keepalived_script\nnotify_master bin bin\nown daemon adm\n$"))
 }

@@ -197,7 +197,7 @@ func (o oracle) compare() {
 	notifies = append(notifies, o.dump.below(" VRRP Sync Group = G").value("Master state transition script"))
 	var hooks []string
 	for _, h := range o.cfg.Hooks {
-		hooks = append(hooks, strings.Join(o.runs(h.Command), ", uid:gid "))
+		hooks = append(hooks, strings.Join(o.runs(h.Command, h.User), ", uid:gid "))
 	}
 	assert.ElementsMatch(o.t, slices.DeleteFunc(notifies, func(s string) bool { return s == "" }), hooks)
 }
@@ -244,7 +244,7 @@ func (o oracle) checks(instance string, v config.VIP) {
 		}
 		weighted = weighted || !slices.ContainsFunc(trackers, func(row []string) bool { return row[2] == "0" })
 		k := o.cfg.Checks[slices.IndexFunc(o.cfg.Checks, func(k config.Check) bool { return k.Name == name })]
-		assert.Equal(o.t, []string{script.value("Command"), script.value("Script uid:gid")}, o.runs(k.Command))
+		assert.Equal(o.t, []string{script.value("Command"), script.value("Script uid:gid")}, o.runs(k.Command, k.User))
 		interval, timeout := o.seconds(script.value("Interval")), o.seconds(script.value("Timeout"))
 		assert.InDelta(o.t, cmp.Or(timeout, interval), k.Timeout, float64(timeoutMargin), "timeout of %s", name)
 		assert.Equal(o.t, interval, k.Interval, "interval of %s", name)
@@ -253,19 +253,17 @@ func (o oracle) checks(instance string, v config.VIP) {
 	assert.True(o.t, !weighted || o.warned("there are no weights"), "a warning of the weights of %s", v.Addr())
 }
 
-// runs returns the command behind runuser and its UID:GID, as keepalived's dump has them.
-func (o oracle) runs(command []string) []string {
-	if command[0] != "runuser" {
-		return []string{quoted(command), "0:0"}
-	}
-	account, err := user.Lookup(command[2])
+// runs returns a command and the UID:GID of its user, as keepalived's dump has them.
+func (o oracle) runs(command []string, key string) []string {
+	name, groupName, hasGroup := strings.Cut(cmp.Or(key, "root"), ":")
+	account, err := user.Lookup(name)
 	require.NoError(o.t, err)
-	if command[3] == "-g" {
-		group, err := user.LookupGroup(command[4])
+	if hasGroup {
+		group, err := user.LookupGroup(groupName)
 		require.NoError(o.t, err)
 		account.Gid = group.Gid
 	}
-	return []string{quoted(command[slices.Index(command, "--")+1:]), account.Uid + ":" + account.Gid}
+	return []string{quoted(command), account.Uid + ":" + account.Gid}
 }
 
 func (o oracle) advertInterval(i section) time.Duration {
