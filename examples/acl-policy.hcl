@@ -22,6 +22,11 @@ service "consul-vip" {
   policy = "write"
 }
 
+# Without this, a pool sees neither "consul maint" nor the other checks of the node.
+node_prefix "" {
+  policy = "read"
+}
+
 agent_prefix "" {
   policy = "read"
 }

@@ -189,7 +189,7 @@ func testMissingRules(t *testing.T, w *lab.Lab) {
 		s := &scene.Access{Scene: scene.NewIn(t, w)}
 		whole := strings.ReplaceAll(shipped, "consul-vip", s.Name)
 		r := rule.FindAllStringSubmatch(whole, -1)[i]
-		if strings.Contains(r[2], ".history/") { // see testWithoutHistory
+		if strings.Contains(r[2], ".history/") || r[1] == "node" { // see testWithoutHistory and TestPoolFollowsMaintenance
 			continue
 		}
 		policy, token := s.Grant(strings.Replace(whole, r[0], "", 1))

@@ -23,7 +23,7 @@ func policyHelp() string {
     - hold a session on its own node, and see which nodes have the other sessions,
     - read the name and the settings of its Consul agent,
     - register its own service, whose check ends the session if the agent dies,
-    - read the services of its checks and pools.
+    - read the services of its checks and pools, and the checks of its own node.
 
   Exit codes: 0 printed, 1 failure, 2 usage, 3 a problem in the configuration.`, fs)
 }

@@ -39,6 +39,7 @@ service "edge" { policy = "write" }
 key_prefix "edge/vips.history/" { policy = "write" }
 service "traefik" { policy = "read" }
 service_prefix "web-" { policy = "read" }
+node "h1" { policy = "read" }
 `, stdout)
 }
 
