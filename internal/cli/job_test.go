@@ -82,8 +82,9 @@ func TestJob(t *testing.T) {
 		{one, "-image=vip:1", exitOK, `image = "vip:1"`},
 		{one, `-binary=/a"b`, exitOK, `command = "/a\"b"`},
 		{one, "-cpu=2000", exitOK, "cpu    = 2000\n"},
-		{commandCheck, "", exitOK, `-cpu: Warning: Not set. With the default of 100 MHz, the command of check "web"`},
-		{commandCheck, "", exitOK, "such as -cpu=500,"},
+		{one, "", exitOK, "cpu    = 100\n"},
+		{commandCheck, "", exitOK, "cpu    = 500\n"},
+		{commandCheck, "-cpu=100", exitOK, "cpu    = 100\n"},
 		{one + `check "web" { tcp = "127.0.0.1:80" }`, "", exitOK, "vip.hcl:2:7: Warning: Unused check"},
 		{one, "-memory=64", exitOK, "memory = 64\n"},
 		{one, "-max-parallel=3", exitOK, "max_parallel      = 3\n"},
@@ -169,7 +170,7 @@ func TestJob(t *testing.T) {
 
 func TestJobAcceptsWhatWorksWithoutAWarning(t *testing.T) {
 	for _, test := range []struct{ block, args string }{
-		{commandCheck, "-cpu=100"},
+		{commandCheck, ""},
 		{"check \"web\" { tcp = \"127.0.0.1:80\" }\nvip \"10.77.0.2\" { require = [\"web\"] }", ""},
 		{ownConsul, "-env=OTHER=${attr.cpu.arch} -env=CONSUL_VIP_VIP_PRIORITY=7"},
 		{`vip "fe80::1" { interface = "eth1" }`, "-env=CONSUL_VIP_VIP_INTERFACE=eth0"},

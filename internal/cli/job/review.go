@@ -142,12 +142,3 @@ func (r *review) checkPriority(env map[string]string, files []config.File) {
 			"Remove the key, and prefer a client with: nomad node meta apply -node-id=NODE vip_priority=10")
 	}
 }
-
-// checkCPU warns if the programs of checks must make do with the default reservation.
-func (r *review) checkCPU(cfg *config.Config) {
-	checks := cfg.Required()
-	if at := slices.IndexFunc(checks, func(c config.Check) bool { return c.Command != nil }); at >= 0 && r.CPU == 0 {
-		r.warn("-cpu", "Not set", fmt.Sprintf("With the default of %d MHz, the command of check %q can time out on a busy client, "+
-			"which moves the address. Reserve more, such as -cpu=500, or use an http or tcp check.", defaultCPU, checks[at].Name))
-	}
-}
