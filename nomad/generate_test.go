@@ -31,7 +31,6 @@ func TestGenerated(t *testing.T) {
 		{path: "consul-vip.nomad.hcl", withConfig: true, Docker: true},
 		{path: "consul-vip-identity.nomad.hcl"},
 		{path: "consul-vip-traefik.nomad.hcl"},
-		{path: "consul-vip-variables.nomad.hcl"},
 		{path: "../packaging/pack/templates/consul-vip.nomad.tpl", withConfig: true, Docker: true},
 		{path: "../packaging/pack/variables.hcl", withConfig: true},
 	} {

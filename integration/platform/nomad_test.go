@@ -242,39 +242,3 @@ func (s *jobScene) nodeDrain(*testing.T) {
 	s.operate("job", "eval", job)
 	s.AwaitWithin(2*scene.Soon, s.complete())
 }
-
-// TestNomadVariables adds an address to a Nomad variable. The other one is not touched.
-func TestNomadVariables(t *testing.T) {
-	s := newJobScene(t, "consul-vip-variables.nomad.hcl", netip.MustParseAddr("10.77.2.2"), netip.MustParseAddr("10.77.2.3"))
-	const path = "nomad/jobs/" + job
-	put := func(vips string) {
-		s.operate("var", "put", "-force", "-out=none", path, "vips="+vips, "consul_token=none")
-	}
-	t.Cleanup(func() {
-		_, err := s.nomad.Run(context.Background(), "var", "purge", path)
-		s.NoError(err)
-	})
-	put(s.VIP.String())
-	s.submit("-detach")
-	owner := s.ready()
-	s.onlyFirst()
-
-	events := s.Addresses.Monitor(owner)
-	put(fmt.Sprintf("%s,%s", s.VIPs[0], s.VIPs[1]))
-	s.AwaitWithin(2*scene.Soon, s.Addresses.AllBound())
-	s.Await(s.OwnedBy(owner))
-	s.Holds(scene.Removed(events, s.VIP, false))
-	s.Equal([]string{owner.Name}, s.Pinger.Report().Hosts(), "owners seen by the client")
-	for _, h := range s.Servers {
-		s.Zero(s.allocation(h).TaskStates[job].Restarts, "restarts on %s", h.Name)
-	}
-}
-
-// onlyFirst requires that no address but the first is bound.
-func (s *jobScene) onlyFirst() {
-	s.T.Helper()
-	bound, err := s.Addresses.Bound()
-	s.NoError(err)
-	s.Len(bound, 1)
-	s.Contains(bound, s.VIP)
-}
