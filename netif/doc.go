@@ -14,6 +14,7 @@
 //
 // An IPv6 address is bound without duplicate address detection, so that it answers at
 // once, and with a preferred lifetime of 0, so that the host never uses it as a source.
+// [BoundAs] says which prefix length it gets.
 //
 // An IPv6 link-local address belongs to one link, so an [Address] ignores the same address on
 // other interfaces. [Host.Bound], [Host.Foreign] and [Host.Clear] do so for an address whose
