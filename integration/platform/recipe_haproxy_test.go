@@ -38,6 +38,7 @@ func TestRecipeHAProxy(t *testing.T) {
 	r.writes("/etc/haproxy/haproxy.cfg")
 	r.runs("systemctl reload haproxy", h1, h2)
 	r.writes("/etc/consul-vip/vip.hcl")
+	r.addsListener()
 	r.createsTokens()
 	r.env = []string{"CONSUL_HTTP_TOKEN_FILE=/etc/consul-vip.token"}
 	r.writes("/etc/systemd/system/consul-vip.service.d/site.conf")
@@ -58,6 +59,15 @@ func TestRecipeHAProxy(t *testing.T) {
 
 	dead, _ := r.moves("a power cut", web, r.cutsPower)
 	r.Await(p.fires("ConsulVIPInstanceDown", dead.Host.Name))
+}
+
+// addsListener gives each host the http block with which the page on monitoring begins.
+func (r *recipe) addsListener() {
+	r.T.Helper()
+	block := codeBlocks(r.T.T, monitoringGuide)[0].text
+	for _, b := range r.systems {
+		write(b, "/etc/consul-vip/http.hcl", withOwnAddress(block, b.Host))
+	}
 }
 
 // migrates follows docs/guides/keepalived.md while keepalived has the address on the owner. No agent may have to start twice.
