@@ -52,6 +52,7 @@ test)
 	need keepalived command -v keepalived            # import is compared with it
 	need haproxy command -v haproxy                  # a recipe puts the address in front of it
 	need radvd command -v radvd                      # it advertises a shared default route
+	need dnsmasq-base command -v dnsmasq             # it advertises the subnet of an address
 	need mandoc command -v mandoc                    # it reads the manual pages
 	need mkdocs command -v mkdocs                    # it writes the documentation as a site
 	need lintian command -v lintian                  # it reads the packages of a release
@@ -99,12 +100,27 @@ spare_systemd() {
 		'  sudo apt-get install --no-install-recommends systemd-container' >&2
 }
 
+# Installing ntpsec would remove this machine's time service, and let ntpd set its clock. So the package is only unpacked.
+unpack_ntpd() (
+	[ "$list" = test ] && ! command -v ntpd && command -v apt-get || exit 0
+	dir=${XDG_CACHE_HOME:-$HOME/.cache}/consul-vip/ntpsec
+	[ ! -x "$dir/usr/sbin/ntpd" ] || exit 0
+	mkdir -p "$dir"
+	cd "$dir"
+	apt-get download -qq ntpsec
+	dpkg-deb --extract ntpsec_*.deb .
+	rm ntpsec_*.deb
+) >/dev/null
+
 spare_systemd
 if $dry; then
 	echo "${missing:- none}"
 	exit 0
 fi
-[ -n "$missing" ] || exit 0
+if [ -z "$missing" ]; then
+	unpack_ntpd
+	exit 0
+fi
 
 if ! command -v apt-get >/dev/null 2>&1; then
 	if [ "${list:-core}" = core ] && command -v dnf >/dev/null 2>&1; then
@@ -134,6 +150,7 @@ else
 fi
 
 $sudo apt-get update -qq >&2
+unpack_ntpd
 spare_systemd # the new lists may have a newer systemd
 [ -n "$missing" ] || exit 0
 

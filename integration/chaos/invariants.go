@@ -22,9 +22,9 @@ const (
 	// leave it alone for at most a minute after each try.
 	contestLimit = 75 * time.Second
 	// orphanLimit is how long an address may be bound without its lock. The kernel of an
-	// owner that dies or is cut off keeps it for dead_man, 8 s here, and removes it up to a
+	// owner that dies or is cut off keeps it for its lifetime, 9 s at most here, and removes it up to a
 	// second late; the lock may be taken a quarter of a second after the death.
-	orphanLimit = 10 * time.Second
+	orphanLimit = 11 * time.Second
 	// cappedProof is how long a proof takes with the lowest max_arp_rate, beside announcements.
 	cappedProof = 12 * time.Second
 	// silence is how long an address must not answer to count as without an owner,

@@ -276,6 +276,7 @@ func (j *judge) beginAnew(now time.Duration, i int) {
 // charge adds a cause to the bound of an address.
 func (j *judge) charge(now time.Duration, i int, c availability.Cause, moves int) {
 	a, s := &j.addrs[i], j.settings(i)
+	s.JustBound = slices.ContainsFunc(j.addrs[:], func(o address) bool { return o.owner == a.owner && now-o.movedAt < availability.AfterBind })
 	a.disturbed = true
 	a.checked = s.HostCheck > 0 && (c == availability.DeadHost || c == availability.DeadLink)
 	a.Disturb(now, c, s, moves)

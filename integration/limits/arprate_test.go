@@ -105,7 +105,7 @@ func (s inspected) proofs() (n int) {
 
 // settledProofs is proofs, once the owners have forgotten who was silent in them. Until then every move needs another.
 func (s inspected) settledProofs() int {
-	s.Pass(scene.DeadMan + time.Second + scene.Calm)
+	s.Pass(scene.UnknownOwnerGone + scene.Calm)
 	return s.proofs()
 }
 

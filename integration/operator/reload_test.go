@@ -37,8 +37,8 @@ func TestReload(t *testing.T) {
 	s.Await(s.Addresses.AllOn(h2, dropped))
 	s.Await(s.Store.MemberWith(h1, tuned, 50))
 	s.Await(scene.Expect("the new lifetime in the kernel", func() error {
-		if longest := scene.LongestLifetime(events, tuned); longest != 8*time.Second {
-			return fmt.Errorf("%v", longest)
+		if latest := scene.LatestLifetime(events, tuned); latest != 8*time.Second {
+			return fmt.Errorf("%v", latest)
 		}
 		return nil
 	}))

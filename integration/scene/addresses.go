@@ -153,13 +153,25 @@ func Removed(events *lab.Process, vip netip.Addr, want bool) Condition {
 // validLifetime finds the lifetime in an event.
 var validLifetime = regexp.MustCompile(` valid_lft (\d+)sec`)
 
-// LongestLifetime returns the longest lifetime that an address was given since monitor.
-func LongestLifetime(events *lab.Process, vip netip.Addr) (longest time.Duration) {
+// lifetimes returns those that an address was given since monitor, after a zero.
+func lifetimes(events *lab.Process, vip netip.Addr) []time.Duration {
+	all := []time.Duration{0}
 	for _, line := range eventsOf(events, vip) {
 		if m := validLifetime.FindStringSubmatch(line); m != nil {
 			seconds, _ := strconv.Atoi(m[1])
-			longest = max(longest, time.Duration(seconds)*time.Second)
+			all = append(all, time.Duration(seconds)*time.Second)
 		}
 	}
-	return longest
+	return all
+}
+
+// LongestLifetime returns the longest lifetime that an address was given since monitor.
+func LongestLifetime(events *lab.Process, vip netip.Addr) time.Duration {
+	return slices.Max(lifetimes(events, vip))
+}
+
+// LatestLifetime returns the last of those lifetimes.
+func LatestLifetime(events *lab.Process, vip netip.Addr) time.Duration {
+	all := lifetimes(events, vip)
+	return all[len(all)-1]
 }

@@ -20,8 +20,10 @@ const (
 
 	// HoldTime is the time from a renewal to the hold deadline.
 	HoldTime = SessionTTL - time.Second
+	// DeadManAfterBind is the longest lifetime, which the addresses of a host get for some seconds after a bind.
+	DeadManAfterBind = DeadMan + 2*time.Second
 	// UnknownOwnerGone is how long after a proof a release still names an unknown previous owner.
-	UnknownOwnerGone = DeadMan + time.Second
+	UnknownOwnerGone = DeadManAfterBind + time.Second
 	// StopTime is how long a stop takes at most, whatever Consul does.
 	StopTime = 4 * time.Second
 )

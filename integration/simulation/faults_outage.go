@@ -225,10 +225,11 @@ type ending struct {
 
 // endings returns the events that end the keeping of an address.
 func (c *cluster) endings(v config.VIP) []ending {
+	expires := c.settings(v.Addr(), availability.DeadProcess).Lifetime() + latestRemoval
 	all := []ending{
 		{"SIGTERM", availability.Handover, terminate, atOnce + c.hookTimeout()},
-		{"SIGKILL", availability.DeadProcess, forLong(kill), v.DeadMan + latestRemoval}, // a new process would adopt it
-		{"a pause", availability.DeadProcess, pause, v.DeadMan + latestRemoval},
+		{"SIGKILL", availability.DeadProcess, forLong(kill), expires}, // a new process would adopt it
+		{"a pause", availability.DeadProcess, pause, expires},
 		{"the loss of the carrier", availability.DeadLink, linkDown, link.CarrierDebounce + atOnce},
 		{"a stall of the switch", availability.DeadLink, switchStalls, 5*sec + c.capDelay() + c.net.slowness().Hearing(4)}, // three silent rounds, and the rest of one
 	}

@@ -3,6 +3,7 @@ package simulation
 import (
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/availability"
@@ -15,6 +16,7 @@ var processFaults = []kind{
 	{name: "kill", weight: 6, begin: kill, aims: (*cluster).at, cause: availability.DeadProcess, sparesOwners: true},
 	{name: "terminate for long", weight: 2, shortest: 5 * sec, longest: 30 * sec, begin: forLong(terminate), aims: (*cluster).hostOrOwner, cause: availability.Handover, sparesOwners: true},
 	{name: "kill for long", weight: 4, shortest: 5 * sec, longest: 30 * sec, begin: forLong(kill), aims: (*cluster).hostOrOwner, cause: availability.DeadProcess, sparesOwners: true},
+	{name: "kill after a bind", weight: 3, shortest: 5 * sec, longest: 30 * sec, begin: killAfterBind, aims: (*cluster).ownerAt, cause: availability.Handover},
 	{name: "pause", weight: 8, shortest: 100 * ms, longest: 15 * sec, begin: pause, aims: (*cluster).at, cause: availability.DeadProcess, bearable: shorterThanCheck, exits: []int{exitLost}, late: true},
 	{name: "suspend", weight: 3, shortest: 100 * ms, longest: 40 * sec, begin: suspend, aims: (*cluster).at, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
 	{name: "virtual machine paused", weight: 2, shortest: 100 * ms, longest: 40 * sec, begin: hypervisor, aims: (*cluster).at, cause: availability.DeadHost, exits: []int{exitLost, exitConflict}, machine: true, late: true},
@@ -56,6 +58,34 @@ func forLong(end func(*cluster, fault) func()) func(*cluster, fault) func() {
 			c.at(f).ensure()
 		}
 	}
+}
+
+// killAfterBind stops an owner, and kills its successor while that gives its addresses longer lifetimes.
+func killAfterBind(c *cluster, f fault) func() {
+	old := c.ownerAt(f)
+	if old == nil {
+		return nil
+	}
+	f.host = c.indexOf(old)
+	terminate(c, f)
+	var next *host
+	if !eventually(f.lasts, func() bool { next = c.ownerAt(f); return next != nil && next != old }) {
+		return nil
+	}
+	time.Sleep(time.Duration(f.rand().Int64N(int64(availability.AfterBind))))
+	c.judge.then(f, availability.DeadProcess, next)
+	f.host, f.draw = c.indexOf(next), 1 // an odd draw makes forLong take this host
+	return forLong(kill)(c, f)
+}
+
+// justBound reports whether a host that has an address has just bound this or another one.
+func (c *cluster) justBound(addr netip.Addr) (found bool) {
+	c.locked(func() {
+		found = slices.ContainsFunc(c.net.kernels, func(k *kernel) bool {
+			return k.addresses[addr] != nil && c.log.elapsed()-k.bound < availability.AfterBind
+		})
+	})
+	return found
 }
 
 func pause(c *cluster, f fault) func() {

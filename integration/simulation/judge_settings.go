@@ -23,7 +23,7 @@ func (c *cluster) settings(addr netip.Addr, cause availability.Cause) availabili
 	}
 	s.Pause = time.Duration(v.HostCheck.Misses) * v.HostCheck.Interval
 	s.Proxied = v.OnOutage.FailsOver() && c.net.segment.suppression == answersProbes
-	s.Contested = c.contested(addr)
+	s.Contested, s.JustBound = c.contested(addr), c.justBound(addr)
 	s.Failover = v.OnOutage.FailsOver() && slices.ContainsFunc(c.hosts, func(h *host) bool { return !c.reachesConsul(h) && c.works(h) })
 	s.Hook = c.hookTimeout()
 	if cause != availability.DeadHost && cause != availability.DeadProcess { // any member may be a previous owner

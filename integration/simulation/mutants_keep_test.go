@@ -41,7 +41,7 @@ var keepMutations = []mutation{
 	{
 		"a keeper does not extend the lifetime",
 		"internal/agent/vip/keeper.go",
-		"k.binding.put(keepPermit{k.vip.Config().DeadMan})", "(putResult{})",
+		"k.binding.put(keepPermit{k.lifetime()})", "(putResult{})",
 		"in an outage", "long outage$",
 	},
 	{

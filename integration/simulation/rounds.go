@@ -79,12 +79,12 @@ func (c *cluster) play(round []fault) {
 }
 
 // betweenShortFaults returns how long a short fault has an effect. With failover, standbys poll an owner that has lacked
-// Consul in the last dead_man + 4 s. A silence of 0.2 s then moves the address, however slow the host check is.
+// Consul in the last dead_man + 6 s. A silence of 0.2 s then moves the address, however slow the host check is.
 func (c *cluster) betweenShortFaults() time.Duration {
 	pause := recovers
 	for _, v := range c.base.VIPs {
 		if v.OnOutage.FailsOver() {
-			pause = max(pause, v.DeadMan+5*sec)
+			pause = max(pause, v.DeadMan+7*sec)
 		}
 	}
 	return pause

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
 // excuseUnheardStandIn grants an excuse to two owners, if nothing could tell the one that has just bound the address of the other one:
@@ -21,7 +22,7 @@ func (c *cluster) excuseUnheardStandIn(addr netip.Addr, binder, standIn *host) {
 	cameLater := newcomer != nil && max(newcomer.began, newcomer.configured.of(addr)) > stoodIn
 	unrecorded := !c.ledger.held(c.lockOf(addr), standIn.name, stoodIn)
 	if dead && cameLater && unrecorded {
-		c.net.grant(unheardStandIn, grant{host: binder.name, addr: addr, extra: v.DeadMan})()
+		c.net.grant(unheardStandIn, grant{host: binder.name, addr: addr, extra: availability.Settings{DeadMan: v.DeadMan, JustBound: true}.Lifetime()})()
 	}
 }
 

@@ -8,9 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/testkit/availability"
 )
 
-// TestUnheardStandIn shows that a host binds beside a stand-in only if all faults of the limit meet, and that dead_man ends it.
+// TestUnheardStandIn shows that a host binds beside a stand-in only if all faults of the limit meet, and that the address's lifetime ends it.
 func TestUnheardStandIn(t *testing.T) {
 	starts := func(s script, h *host) func() { return forLong(kill)(s.cluster, s.on(h)) }
 	reloads := func(s script, h *host) func() {
@@ -49,7 +50,7 @@ func TestUnheardStandIn(t *testing.T) {
 					s.locked(func() { s.net.segment.arpless[standIn.kernel.mac] = !c.answersPass })
 					defer s.locked(func() { clear(s.net.segment.arpless) })
 					join()
-					time.Sleep(cfg.VIPs[0].DeadMan + latestRemoval)
+					time.Sleep(availability.Settings{DeadMan: cfg.VIPs[0].DeadMan, JustBound: true}.Lifetime() + latestRemoval)
 					assert.Equal(t, c.agentRuns, s.has(standIn), "the stand-in has the address")
 				})
 				require.Equal(t, c.twoOwners, s.net.needs.of(unheardStandIn) > 0)

@@ -38,7 +38,7 @@ esac`
 		spared   = `would upgrade: systemd\n.*\n  sudo apt-get install .* systemd-container\n.*\ninstalled: nftables procps\n$`
 		all      = "installed: nftables systemd-container procps"
 	)
-	has := programs{"id": "echo 0", "ip": "", "apt-get": apt, "env": `shift; "$@"`, "systemctl": ""}
+	has := programs{"id": "echo 0", "ip": "", "ntpd": "", "apt-get": apt, "env": `shift; "$@"`, "systemctl": ""}
 	for name, tt := range map[string]struct{ list, ci, before, after, says string }{
 		"systemd is current":    {"core", "", adds, adds, all},
 		"systemd is old":        {"core", "", upgrades, upgrades, spared},

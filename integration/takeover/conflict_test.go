@@ -145,7 +145,7 @@ func TestStranger(t *testing.T) {
 	s := scene.New(t)
 	h1, h2, stranger := s.Servers[0], s.Servers[1], s.Client
 	s.NoError(s.StartOn(scene.Config{}, h1)[0].Kill())
-	s.AwaitWithin(scene.DeadMan+scene.Slack, s.Addresses.NotOn(h1))
+	s.AwaitWithin(scene.DeadManAfterBind+scene.Slack, s.Addresses.NotOn(h1))
 	s.NoError(stranger.AddAddress("eth0", scene.PrefixOf(s.VIP)))
 	leave := sync.OnceFunc(func() { s.NoError(stranger.RemoveAddress("eth0", scene.PrefixOf(s.VIP))) })
 	t.Cleanup(leave)

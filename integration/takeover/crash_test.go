@@ -26,9 +26,9 @@ func TestCrash(t *testing.T) {
 
 				began := time.Now()
 				harm(s, p)
-				s.AwaitWithin(scene.DeadMan+scene.Slack, s.Addresses.NotOn(h1))
-				t.Logf("the kernel took the address away after %v of at most %v", time.Since(began), scene.DeadMan+time.Second)
-				s.LessOrEqual(scene.LongestLifetime(events, s.VIP), scene.DeadMan, "lifetime of the address")
+				s.AwaitWithin(scene.DeadManAfterBind+scene.Slack, s.Addresses.NotOn(h1))
+				t.Logf("the kernel took the address away after %v of at most %v", time.Since(began), scene.DeadManAfterBind+time.Second)
+				s.LessOrEqual(scene.LongestLifetime(events, s.VIP), scene.DeadManAfterBind, "lifetime of the address")
 				next := s.TakenOver(h1)
 				s.Traffic.Seen(h1, next)
 				s.Traffic.Announced(h1, next)

@@ -17,8 +17,8 @@ func TestReloadLogsWorstCases(t *testing.T) {
 		h.since(func() { h.reload <- fixture.Config(t, "", `10.0.0.1 dead_man = "9s"`) })
 		second := h.logged("worst case", "address_gone_within")
 		require.Len(t, second, 2*len(first))
-		assert.Equal(t, "8s", second[0])
-		assert.Equal(t, "10s", second[len(first)])
+		assert.Equal(t, "10s", second[0])
+		assert.Equal(t, "12s", second[len(first)])
 	})
 }
 

@@ -23,7 +23,7 @@ func (e *Elector) reportsProgram(node string) bool {
 func (e *Elector) rivalIsProgram(s LocalState) bool {
 	b, last := e.owner.splitBrain, e.ownerSignal
 	onlyKernel := b.rival.said == (signal{}) && !e.owner.signalledAt.IsZero() && b.lastClaim.After(b.firstClaim)
-	stoodIn := last.said.kind == kindServing && last.node == b.rival.node && time.Since(last.at) < s.DeadMan+2*interval
+	stoodIn := last.said.kind == kindServing && last.node == b.rival.node && time.Since(last.at) < s.Lifetime+2*interval
 	return onlyKernel && !stoodIn && !s.Keeping && e.reportsProgram(b.rival.node)
 }
 

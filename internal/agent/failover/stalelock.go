@@ -45,7 +45,7 @@ func (e *Elector) stepStaleLock(ctx context.Context, keys *kv.State, s LocalStat
 	l, lock, period := &e.staleLock, keys.Locks[e.name], e.cluster.period()
 	// Just after this host has stolen the lock, the keys may still name the victim. An open Clearance shows that they are behind.
 	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load()
-	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.DeadMan+4*period {
+	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.Lifetime+4*period {
 		*l = staleLock{}
 		return idle
 	}

@@ -24,7 +24,7 @@ func TestLifetimeEndsBeforeTheHoldDeadline(t *testing.T) {
 			stop(lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost})
 		})
 		s := time.Second
-		assert.Equal(t, []time.Duration{5 * s, 5 * s, 5 * s, 4 * s, 3 * s, 2 * s, 1 * s}, f.refreshes())
+		assert.Equal(t, []time.Duration{5 * s, 6 * s, 4 * s, 3 * s, 2 * s, 1 * s}, f.refreshes(), "the quiet period skips only one refresh")
 	})
 }
 
@@ -104,7 +104,7 @@ func TestSlowKernelWhileActive(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.serve(t, free, func(stop stopper) {
 			f.mu.Lock()
-			f.onRefresh = func() { time.Sleep(7 * time.Second) }
+			f.onRefresh = func() { time.Sleep(8 * time.Second) }
 			f.mu.Unlock()
 			time.Sleep(time.Minute)
 			synctest.Wait()
@@ -112,7 +112,7 @@ func TestSlowKernelWhileActive(t *testing.T) {
 			assert.NotContains(t, f.recorded(), "unbind")
 			assert.NotContains(t, f.log.String(), "another program")
 			stop(stopped)
-			time.Sleep(7 * time.Second)
+			time.Sleep(8 * time.Second)
 		})
 	})
 }

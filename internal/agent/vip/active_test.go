@@ -116,13 +116,14 @@ func TestCarrier(t *testing.T) {
 func TestChangesWhileActive(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, f *fakeVIP){
 		"dead_man": func(t *testing.T, f *fakeVIP) {
-			time.Sleep(refreshInterval - 1)
+			time.Sleep(quietEnds + refreshInterval - 1)
+			before := len(f.refreshes())
 			f.reconfigure(func(c *config.VIP) { c.DeadMan = 9 * time.Second })
 			time.Sleep(refreshInterval)
 			f.reconfigure(func(c *config.VIP) { c.DeadMan = 2 * time.Second })
 			time.Sleep(refreshInterval)
 			synctest.Wait()
-			assert.Equal(t, []time.Duration{5 * time.Second, 9 * time.Second, 2 * time.Second}, f.refreshes(),
+			assert.Equal(t, []time.Duration{5 * time.Second, 9 * time.Second, 2 * time.Second}, f.refreshes()[before-1:],
 				"the next refresh uses the new one")
 		},
 		"announce": func(t *testing.T, f *fakeVIP) {

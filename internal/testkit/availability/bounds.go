@@ -30,6 +30,7 @@ const (
 	silentPause = time.Second             // of a proof after ten rounds for a silent host
 	ready       = 650 * time.Millisecond  // the waits for the two frames of a handover
 	kernel      = 1100 * time.Millisecond // how late a kernel removes an address whose lifetime has ended
+	quiet       = 2 * time.Second         // how much longer a lifetime may be just after a bind
 	serf        = 10 * time.Second        // until Consul notices a dead host
 	deadEnd     = 15 * time.Second        // until an owner gives up a link that leads nowhere
 	retry       = 5 * time.Second         // the longest pause between two requests to Consul
@@ -41,6 +42,9 @@ const (
 	cappedRound = 1050 * time.Millisecond // the time in which a host may send its share
 	slot        = 1400 * time.Millisecond // of each host in a rotation
 )
+
+// AfterBind is for how long [Settings].JustBound holds.
+const AfterBind = 4 * time.Second
 
 // Settings are the options and circumstances on which the bounds of an address depend.
 type Settings struct {
@@ -63,6 +67,8 @@ type Settings struct {
 
 	// Answering means that only a known host that still answers may have the address, so that a proof needs no silence.
 	Answering bool
+	// JustBound means that the owner has just bound this address or another one, and so gives them longer lifetimes.
+	JustBound bool
 	// Failover means that Consul is down, and on_outage = "failover" is to move the address.
 	Failover bool
 	// Proxied means that a switch answers the signals of that mode for a dead host, so that a proof follows the host check.
@@ -137,7 +143,7 @@ var table = [...]struct {
 	LockLost: {"a removed lock or session, or one foreign claim", "a takeover", // the owner must see it first
 		func(s Settings) time.Duration { return 2*s.Consul + s.takeover() }},
 	DeadProcess: {"a killed or frozen process", "the longer of `check_ttl` and `dead_man` + 1.1 s, + a takeover",
-		func(s Settings) time.Duration { return max(s.sessionEnd(), s.DeadMan+kernel) + s.takeover() }},
+		func(s Settings) time.Duration { return max(s.sessionEnd(), s.Lifetime()+kernel) + s.takeover() }},
 	DeadHost: {"a dead host", "`interval` x `misses` + 1 s; without a host check 10 s + a takeover",
 		func(s Settings) time.Duration { return s.hostCheckOr(serf) }},
 	DeadLink: {"a link that leads nowhere", "as a dead host; without a host check 15 s + a takeover",
@@ -211,6 +217,14 @@ func (s Settings) round() time.Duration {
 
 // Rotates reports whether the cap leaves a member fewer than five frames a second.
 func (s Settings) Rotates() bool { return s.MaxARPRate > 0 && 5*s.Members > s.MaxARPRate }
+
+// Lifetime returns the longest lifetime that the address may have in its owner's kernel.
+func (s Settings) Lifetime() time.Duration {
+	if s.JustBound {
+		return s.DeadMan + quiet
+	}
+	return s.DeadMan
+}
 
 // sessionEnd is the time until Consul ends the session of a dead process.
 func (s Settings) sessionEnd() time.Duration {
