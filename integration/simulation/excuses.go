@@ -317,6 +317,11 @@ var excuses = []*excuse{
 		covers: "those of that host", bound: whileItLasts, manual: gapsInHistory,
 	},
 	{
+		name: "history: free lock", entry: falsehood.countsFromLapse,
+		when:   "DOWN is too short, because it counts from the end of a dead host's session",
+		covers: "those that nobody took over", bound: whileItLasts, manual: "docs/reference/commands.md#history",
+	},
+	{
 		name: "history: ranking first", entry: falsehood.ranked,
 		when:   "the cause is ranking, which may move an address during any fault",
 		covers: "those with preempt or a group", bound: whileItLasts, manual: "docs/reference/commands.md#history",

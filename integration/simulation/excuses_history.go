@@ -48,6 +48,12 @@ func (f falsehood) judgedFromAfar() bool {
 	return f.blames(cause.DeadHost) && slices.Contains(f.elsewhere, f.named(f.event.To))
 }
 
+// countsFromLapse reports whether DOWN lacks no more than the time that Consul takes to end a dead host's session.
+func (f falsehood) countsFromLapse() bool {
+	return f.about == shortDown && f.event.From == "" && f.seen.fault.kind == "crash" &&
+		f.seen.down-f.event.Down.Duration() <= 2*f.base.Consul.SessionTTL
+}
+
 // learnedLate allows for an answer of the watch that was under way at the release, and for the next one.
 func (f falsehood) learnedLate() bool {
 	return f.about == shortDown && f.nuisances.has(lateWatch) && f.seen.down-f.event.Down.Duration() <= 2*watchDelay+100*ms

@@ -48,7 +48,7 @@ func recording(t *testing.T, test func(t *testing.T, r *rig)) {
 		defer closeAPI()
 		client := consul.New(api, nil)
 		defer client.Close()
-		r.Recorder = NewRecorder(client, "p", alone{}, hclog.New(&hclog.LoggerOptions{Output: &r.log}))
+		r.Recorder = NewRecorder(client, "p", "", alone{}, hclog.New(&hclog.LoggerOptions{Output: &r.log}))
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() { r.Run(ctx) })
@@ -229,7 +229,7 @@ func TestAnAddressThatFlapsPushesOutNoOther(t *testing.T) {
 
 // One failed request is enough to make a keeper of an owner whose session is destroyed.
 func TestAKeeperBlamesNoOutageThatItHasNotSeen(t *testing.T) {
-	r := NewRecorder(nil, "p", alone{}, hclog.NewNullLogger())
+	r := NewRecorder(nil, "p", "", alone{}, hclog.NewNullLogger())
 	r.Left(Departure{Addr: netip.MustParseAddr("10.0.0.1"), Reason: cause.Outage.Errorf(ReasonLockMoved)})
 	assert.Equal(t, cause.Unknown, r.batch.finish()[0].Cause)
 }

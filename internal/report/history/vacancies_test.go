@@ -36,7 +36,7 @@ func TestTimeUnderConsulLockIsNoDowntime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(noon))
-				r := NewRecorder(nil, "p", alone{}, hclog.NewNullLogger())
+				r := NewRecorder(nil, "p", "", alone{}, hclog.NewNullLogger())
 				r.Left(Departure{Addr: address(1), Reason: kv.ErrNobody})
 				r.vacancies.observe(lockedBy(tt.session), "h1", time.Now())
 				time.Sleep(time.Minute)
