@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hashicorp/consul/api"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -27,15 +30,16 @@ hook "notify" {
   on      = ["acquired", "released"]
   command = ["true"]
 }
+pool "default" { addresses = [%q] }
 `
 
 // startScraped starts an instance on a host which Prometheus finds by the shipped
 // configuration. It returns the file that makes it fit.
-func startScraped(s *scene.Scene, h *lab.Host) (p *lab.Process, fit string) {
+func startScraped(s *scene.Scene, h *lab.Host, pooled netip.Addr) (p *lab.Process, fit string) {
 	s.T.Helper()
 	fit, err := h.WriteFile(filepath.Join(s.Name, "fit"), nil)
 	s.NoError(err)
-	hcl := s.HTTP.Listening() + s.Head(scene.Config{}) + scene.GroupBlock("front", `require = ["web"]`, s.VIPs...) + fmt.Sprintf(scraped, filepath.Dir(fit))
+	hcl := s.HTTP.Listening() + s.Head(scene.Config{}) + scene.GroupBlock("front", `require = ["web"]`, s.VIPs...) + fmt.Sprintf(scraped, filepath.Dir(fit), pooled)
 	own := fmt.Sprintf("service = %q", s.Name)
 	s.Contains(hcl, own)
 	return s.StartFrom(h, s.Configure(h, strings.Replace(hcl, own, `service = "consul-vip"`, 1))), fit
@@ -130,10 +134,11 @@ func TestPrometheus(t *testing.T) {
 	t.Parallel()
 	s := scene.NewWithClients(t)
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
-	owner, _ := startScraped(s, h1)
+	pooled := scene.IPv4.Next()
+	owner, _ := startScraped(s, h1, pooled)
 	s.Await(scene.InState(owner, "active"))
-	startScraped(s, h2)
-	_, fit := startScraped(s, h3)
+	startScraped(s, h2, pooled)
+	_, fit := startScraped(s, h3, pooled)
 	s.Await(s.Store.MemberOn(h2))
 	s.Await(s.Store.MemberOn(h3))
 
@@ -152,6 +157,7 @@ func TestPrometheus(t *testing.T) {
 	s.Await(p.says(`consul_vip_owner{cluster=%q}`, map[string]string{"h1": "0", "h2": "1", "h3": "0"}))
 	s.Await(p.says(`sum(consul_vip_transitions_total{cluster=%q, instance="h2", reason=~"acquired|transferred|host_dead"}) > bool 0`, map[string]string{"": "1"}))
 
+	s.Services.Register(h1, "web", api.HealthPassing, scene.AddressTag(pooled))
 	for _, selector := range regexp.MustCompile(`\bconsul_vip_\w+(\{.*?\})?`).FindAllString(scene.Example(t, "alerts.yml"), -1) {
 		s.Await(p.hasData(selector))
 	}
