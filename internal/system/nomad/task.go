@@ -24,6 +24,8 @@ const (
 	askTimeout = 450 * time.Millisecond
 	// checkTimeout limits the trial at the start, for which nothing waits.
 	checkTimeout = 3 * time.Second
+	// tryTimeout limits a trial for doctor.
+	tryTimeout = 2 * time.Second
 	// maxIdentity bounds the file of the workload identity, in bytes. It takes about a kilobyte.
 	maxIdentity = 64 << 10
 )
@@ -67,35 +69,62 @@ func ask(ctx context.Context) (allocation, error) {
 	return askHTTP(ctx)
 }
 
+// trial has the error of each way of [Restarts].
+type trial struct{ byTaskAPI, byHTTP error }
+
+func tryWithin(ctx context.Context, timeout time.Duration) (t trial) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, t.byTaskAPI = askTaskAPI(ctx)
+	_, t.byHTTP = askHTTP(ctx)
+	return t
+}
+
+// needs names what the job lacks. It is empty if Nomad's HTTP address answers, which is enough for every version.
+func (t trial) needs() string {
+	switch {
+	case t.byHTTP == nil:
+		return ""
+	case denied(t.byTaskAPI):
+		return "a policy with read-job for this job, or " + missing(t.byHTTP)
+	}
+	return missing(t.byHTTP)
+}
+
+// Access says in which ways this process can read its allocation.
+type Access struct {
+	TaskAPI, HTTP bool
+	Outage        bool   // Nomad's servers have not answered, so a way may be open all the same
+	Needs         string // for people: what the job lacks, unless HTTP is true
+}
+
+// Try tries both ways of [Restarts]. It returns within two seconds.
+func Try(ctx context.Context) Access { return tryWithin(ctx, tryTimeout).access() }
+
+func (t trial) access() Access {
+	return Access{TaskAPI: t.byTaskAPI == nil, HTTP: t.byHTTP == nil, Outage: unanswered(t.byTaskAPI) || unanswered(t.byHTTP), Needs: t.needs()}
+}
+
 // Check tries both ways of [Restarts], and logs what is missing before it matters.
 func Check(ctx context.Context, log hclog.Logger) { checkWithin(ctx, checkTimeout, log) }
 
 func checkWithin(ctx context.Context, timeout time.Duration, log hclog.Logger) {
-	trial, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	_, byTaskAPI := askTaskAPI(trial)
-	_, byHTTP := askHTTP(trial)
-	switch {
-	case byHTTP == nil, ctx.Err() != nil:
-	case byTaskAPI == nil: // older servers refuse the identity of an allocation that they are stopping
-		log.Info("only Nomad's Task API answers, which is enough from Nomad 1.6.4 on", "older_nomad_needs", missing(byHTTP), "error", byHTTP)
+	switch t := tryWithin(ctx, timeout); {
+	case t.byHTTP == nil, ctx.Err() != nil:
+	case t.byTaskAPI == nil: // older servers refuse the identity of an allocation that they are stopping
+		log.Info("only Nomad's Task API answers, which is enough from Nomad 1.6.4 on", "older_nomad_needs", t.needs(), "error", t.byHTTP)
 	default:
-		needs := missing(byHTTP)
-		if denied(byTaskAPI) {
-			needs = "a policy with read-job for this job, or " + needs
-		}
-		log.Warn("cannot ask Nomad, so an update or a restart of the job will move the addresses", "needs", needs, "task_api", byTaskAPI, "error", byHTTP)
+		log.Warn("cannot ask Nomad, so an update or a restart of the job will move the addresses", "needs", t.needs(), "task_api", t.byTaskAPI, "error", t.byHTTP)
 	}
 }
 
 // missing names what would cure an error of askHTTP.
 func missing(err error) string {
-	status, _ := errors.AsType[statusError](err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case denied(err):
 		return "NOMAD_ADDR and a NOMAD_TOKEN with read-job"
-	case errors.Is(err, context.DeadlineExceeded), status.code >= http.StatusInternalServerError:
+	case unanswered(err):
 		return "an answer of Nomad's servers"
 	case NobodyListens(err):
 		return "the address of a Nomad agent in NOMAD_ADDR"
@@ -110,6 +139,12 @@ func missing(err error) string {
 func denied(err error) bool {
 	status, _ := errors.AsType[statusError](err)
 	return status.code == http.StatusForbidden || strings.Contains(status.text, "Unknown allocation")
+}
+
+// unanswered reports whether Nomad's servers are down or late.
+func unanswered(err error) bool {
+	status, _ := errors.AsType[statusError](err)
+	return errors.Is(err, context.DeadlineExceeded) || (status.code >= http.StatusInternalServerError && !denied(err))
 }
 
 // askTaskAPI asks at the socket that Nomad gives each task. It needs no certificates, but the task's identity.

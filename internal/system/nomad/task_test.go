@@ -116,6 +116,28 @@ func TestCheckSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestAccess(t *testing.T) {
+	refuses := answers("other", "")
+	for name, tt := range map[string]struct {
+		taskAPI, agent http.Handler
+		want           Access
+	}{
+		"a token":            {refuses, answers("token", "{}"), Access{HTTP: true}},
+		"only the policy":    {answers("identity", "{}"), fails(403), Access{TaskAPI: true}},
+		"neither":            {refuses, refuses, Access{}},
+		"no server":          {fails(500), fails(500), Access{Outage: true}},
+		"no server, and TLS": {fails(500), fails(400), Access{Outage: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			asTask(t, tt.taskAPI, httptest.NewServer(tt.agent))
+			got := tryWithin(t.Context(), time.Hour).access()
+			assert.Equal(t, got.HTTP, got.Needs == "", got.Needs)
+			got.Needs = ""
+			assert.Equal(t, tt.want, got)
+		})
+	}
+}
+
 func TestOnlyANamedAddressGetsTheToken(t *testing.T) {
 	t.Setenv("NOMAD_ADDR", "")
 	t.Setenv("NOMAD_TOKEN", "token")
