@@ -14,15 +14,16 @@ import (
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 const nomadGuide = "guides/nomad.md"
 
-// secureNomad denies everything without a token, and speaks HTTPS with those only that show a certificate.
-const secureNomad = `
-acl {
-  enabled = true
-}
+// nomadACL denies everything without a token.
+const nomadACL = "acl {\n  enabled = true\n}\n"
+
+// nomadTLS speaks HTTPS with those only that show a certificate.
+const nomadTLS = `
 tls {
   http                = true
   verify_https_client = true
@@ -32,77 +33,130 @@ tls {
 }
 `
 
-// TestNomadGuide follows the guide in a cluster whose Consul and Nomad have ACLs and TLS. It adds the lines for an older
-// Nomad only later, so that both ways to Nomad are used.
+// nomadAddress is the line of the guide's job that TLS replaces.
+const nomadAddress = "-env NOMAD_ADDR=http://127.0.0.1:4646 \\\n"
+
+// TestNomadGuide follows the guide in a cluster whose Consul and Nomad have ACLs and TLS. It begins without the token that
+// only an older Nomad needs, so that both ways to Nomad are used.
 func TestNomadGuide(t *testing.T) {
 	t.Parallel()
 	r := newSecureCluster(t)
 	first, tasks := r.systems[0], r.tasks()
-	r.runs("echo 'namespace", first)
-	config := r.page.file("vip.hcl")
-	write(first, "vip.hcl", config)
+	r.runs("cat >vip.hcl", first)
 	r.createsTokens()
-	printJob, plan, run := r.page.next("consul-vip job"), r.page.next("nomad job plan"), r.page.next("nomad job run")
-	update := func() {
-		write(first, "vip.hcl", config)
-		r.does(first, printJob)
-		planned, _ := r.shell(first, plan) // its exit code is 1 if allocations change
-		r.Contains(planned, "All tasks successfully allocated")
-		r.does(first, run)
+	job := r.page.next("(")
+	r.Contains(job, nomadAddress)
+	job = strings.Replace(job, nomadAddress, codeBlocks(t, nomadGuide+"#TLS")[0].text+"\n", 1)
+	updates := func(want string) scene.Condition {
+		return r.prints(first, "consul-vip doctor || true", want+` +nomad-updates`)
 	}
 
-	write(first, "vip.hcl", strings.Replace(config, "require", "requires", 1))
-	_, err := r.shell(first, printJob)
-	r.ErrorContains(err, "vip.hcl:12:3")
-	_, err = r.shell(first, run)
-	r.Error(err)
-	r.Contains(r.does(first, "nomad job status"), "No running jobs")
-
-	update()
+	r.does(first, regexp.MustCompile(`-env NOMAD_TOKEN=\S+`).ReplaceAllString(job, ""))
 	r.allContend()
-	r.sees("nomad alloc exec", `10.77.0.100 +held .* h1:100 h2:100 h3:100`, first)
-	r.sees("nomad service info", `(?s)(10\.77\.0\.1\d:\d+.*){3}`, first)
-	r.sees("nomad alloc logs", `only Nomad's Task API answers.*NOMAD_CACERT`, first)
-	r.Await(r.prints(first, "consul-vip doctor || true", `(?s)ok +checks +this host passes web.*ok +acl`)) // by the job's token and certificates
-	restart := r.page.next("nomad job restart")
-	tries(r.Scene, "job restart", func() { tasks.stays(r.allContend(), func() { r.does(first, restart) }) })
+	r.Await(r.prints(first, "nomad alloc exec -job consul-vip consul-vip status -token-file="+tokenFile, `10.77.0.100 +held .* h1:100 h2:100 h3:100`))
+	r.Await(r.prints(first, "nomad service info consul-vip", `(?s)(10\.77\.0\.1\d:\d+.*){3}`))
+	r.Await(r.prints(first, "nomad alloc logs -stderr -job consul-vip", `only Nomad's Task API answers.*NOMAD_TOKEN`))
+	// doctor goes by the job's token and certificates.
+	r.Regexp(`(?s)(ok +checks +this host passes web.*ok +acl.*){3}`, r.administers("set +e\n"+r.page.next("for node")+"true"))
+	tries(r.Scene, "job restart", func() {
+		tasks.stays(r.allContend(), func() { r.does(first, "nomad job restart -yes -on-error=fail -batch-wait=5s consul-vip") })
+	})
 
+	update := func() { r.replacesAll(func() { r.does(first, job) }) }
 	if scene.Older(scene.VersionOf(t, lab.Nomad), "1.6.4") {
-		printJob = strings.Replace(printJob, "vip.hcl", r.tokenForNomad(first)+"vip.hcl", 1)
-		tasks.handsOver(r.allContend(), taskUnasked, func() { r.replacesAll(update) })
+		r.Await(updates("warning"))
+		tasks.handsOver(r.allContend(), taskUnasked, update)
 	}
-	printJob = strings.Replace(printJob, "vip.hcl", "-max-parallel=3 vip.hcl", 1) // which saves half a minute
+	r.Await(updates("ok"))
+	job = strings.Replace(job, "vip.hcl", "-max-parallel=3 vip.hcl", 1) // which saves half a minute
 	tries(r.Scene, "an update", func() {
 		second := scene.IPv4.Next()
-		config += fmt.Sprintf("vip %q {}\n", second)
-		tasks.stays(r.allContend(), func() { r.replacesAll(update) })
+		r.does(first, fmt.Sprintf(`echo 'vip "%s" {}' >>vip.hcl`, second))
+		tasks.stays(r.allContend(), update)
 		r.Await(r.Store.MemberWith(r.Owner(), second, 100))
 	})
 
 	r.does(first, "nomad acl policy delete consul-vip")
+	r.AwaitWithin(3*scene.Soon, updates("warning")) // a client caches a policy for 30 s
 	owner := r.allContend()
 	_, record := r.Store.LockOf(r.VIP)
 	began := tasks.handsOver(owner, taskUnasked, func() { r.does(first, "nomad alloc restart "+record.AllocID) })
 	r.Await(tasks.logs(owner, began, cannotAsk, "a policy with read-job"))
 }
 
-// tokenForNomad creates the token that an older Nomad needs, and returns the options that give it to the job.
-func (r *recipe) tokenForNomad(b *scene.System) string {
-	r.T.Helper()
-	defer r.follows(nomadGuide + "#A token for Nomad")()
-	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(r.does(b, r.page.next("nomad acl token create")))
-	r.Len(secret, 2, "the token")
-	return strings.Replace(r.page.next("-env NOMAD_ADDR"), "SECRET_ID", secret[1], 1)
+// TestNomadGuideInFourBlocks pastes the guide's blocks as they are, in a cluster with both ACLs. Then it pastes the job's block again,
+// also where that must stop.
+func TestNomadGuideInFourBlocks(t *testing.T) {
+	t.Parallel()
+	needs.Program(t, "zsh")
+	r := bootForGuide(t, lab.ClusterConfig{})
+	r.preparesClients(nomadACL)
+	first := r.systems[0]
+	r.logsInToNomad(first)
+	succeeds := func(shell, commands string) string {
+		t.Helper()
+		out, succeeded := r.pastes(shell, commands)
+		r.True(succeeded, out)
+		return out
+	}
+	file, job, doctor := r.page.next("cat >vip.hcl"), r.page.next("("), r.page.next("for node")
+	succeeds("bash", file)
+	succeeds("bash", asManager+tokensFor(t, "h1", "h2", "h3"))
+	succeeds("bash", job)
+	r.Await(r.ServesAll(r.allContend()))
+	r.Regexp(`(?s)(ok +acl .*ok +nomad-updates .*){3}`, succeeds("bash", doctor))
+
+	stored := func() string {
+		return r.does(first, "nomad acl token list; nomad job inspect -t '{{.Version}} {{.JobModifyIndex}}' consul-vip")
+	}
+	before := stored()
+	for _, shell := range []string{"bash", "zsh"} {
+		succeeds(shell, job)
+		for says, commands := range map[string]string{
+			"Permission denied":  "unset NOMAD_TOKEN\n" + job,
+			"connection refused": "export NOMAD_ADDR=http://127.0.0.1:4649\n" + job,
+			"vip.hcl:8:3":        strings.Replace(file, "require", "requires", 1) + job,
+			"Failed to place":    strings.Replace(job, "vip.hcl", "-memory=100000000 vip.hcl", 1),
+		} {
+			out, succeeded := r.pastes(shell, file+commands)
+			r.False(succeeded, out)
+			r.Contains(out, says)
+		}
+		succeeds(shell, file)
+		r.Equal(before, stored(), "the tokens and the job, in %s", shell)
+	}
 }
 
-// newSecureCluster starts the cluster that the guide assumes, and does the guide's first step.
-func newSecureCluster(t *testing.T) *recipe {
+// bootForGuide boots the hosts that the guide assumes, each with a web server.
+func bootForGuide(t *testing.T, c lab.ClusterConfig) *recipe {
 	t.Helper()
 	scene.NeedsNomad(t)
+	c.Token = scene.ManagementToken
+	r := bootRecipe(t, openPage(t, nomadGuide+"#Set up a cluster"), c)
+	for _, b := range r.systems {
+		r.serveHTTP(b.Host, ":8080", func(http.ResponseWriter, *http.Request) {})
+	}
+	return r
+}
+
+// preparesClients does the guide's first step, and starts Nomad with more settings.
+func (r *recipe) preparesClients(more string) {
+	r.T.Helper()
+	chmod := r.page.next("chmod 700")
+	r.writes("/etc/nomad.d/consul-vip.hcl")
+	r.startsNomad(more)
+	for _, b := range r.systems {
+		r.does(b, chmod)
+	}
+}
+
+// newSecureCluster starts a cluster with ACLs and TLS, and does the guide's first step.
+func newSecureCluster(t *testing.T) *recipe {
+	t.Helper()
 	dir := t.TempDir()
 	certs, err := lab.NewCertificates(dir)
 	require.NoError(t, err)
-	r := bootRecipe(t, openPage(t, nomadGuide+"#Set up a cluster"), lab.ClusterConfig{Token: scene.ManagementToken, TLS: certs})
+	r := bootForGuide(t, lab.ClusterConfig{TLS: certs})
 	files, err := os.ReadDir(dir)
 	r.NoError(err)
 	for _, b := range r.systems {
@@ -110,14 +164,8 @@ func newSecureCluster(t *testing.T) *recipe {
 			write(b, "/etc/nomad-tls/"+file.Name(), scene.ReadFile(t, dir, file.Name()))
 		}
 		b.Does("cp", "-r", "/etc/nomad-tls", "/etc/consul-vip-tls")
-		r.serveHTTP(b.Host, ":8080", func(http.ResponseWriter, *http.Request) {})
 	}
-	chmod := r.page.next("chmod 700")
-	r.writes("/etc/nomad.d/consul-vip.hcl")
-	r.startsNomad(secureNomad)
-	for _, b := range r.systems {
-		r.does(b, chmod)
-	}
+	r.preparesClients(nomadACL + nomadTLS)
 	r.env = []string{
 		"NOMAD_ADDR=https://127.0.0.1:4646", "NOMAD_CACERT=/etc/nomad-tls/ca.pem",
 		"NOMAD_CLIENT_CERT=/etc/nomad-tls/client.pem", "NOMAD_CLIENT_KEY=/etc/nomad-tls/client-key.pem",
