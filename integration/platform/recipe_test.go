@@ -161,9 +161,17 @@ func (r *recipe) follows(section string) (back func()) {
 // alertDelay finds how long the condition of an alert must last. examples/alerts_test.yml tests those times.
 var alertDelay = regexp.MustCompile(`(?m)^( +for:) \w+$`)
 
-// addsAlerts starts Debian's Prometheus on a system, and waits until it sees all hosts ready to take over. Only its
-// intervals and the delays of the alerts are shorter than the page has them.
+// addsAlerts starts Prometheus on a system, and waits until it sees all hosts ready to take over.
 func (r *recipe) addsAlerts(b *scene.System, cluster string) *prometheus {
+	r.T.Helper()
+	p := r.startsPrometheus(b, cluster)
+	r.allReady(p)
+	return p
+}
+
+// startsPrometheus starts Debian's Prometheus on a system, and waits until it sees all hosts. Only its intervals and the
+// delays of the alerts are shorter than the page has them.
+func (r *recipe) startsPrometheus(b *scene.System, cluster string) *prometheus {
 	r.T.Helper()
 	defer r.follows("guides/monitoring.md#Fixed targets")()
 	const config = "/etc/prometheus/prometheus.yml"
@@ -177,7 +185,6 @@ func (r *recipe) addsAlerts(b *scene.System, cluster string) *prometheus {
 	r.runs("promtool check config", b)
 	p := prometheusOn(r.Scene, b.Host, cluster)
 	r.AwaitWithin(2*scene.Soon, p.says(`count by (instance) (consul_vip_members{cluster=%q})`, r.onEveryHost(1)))
-	r.allReady(p)
 	return p
 }
 

@@ -26,6 +26,7 @@ nav:
       - Groups and routes: guides/groups.md
       - Two routers: recipes/routers.md
       - Pools: guides/pools.md
+      - A fixed source address: recipes/egress.md
       - Outages of Consul: guides/outages.md
       - From keepalived: guides/keepalived.md
       - Daily work: guides/operating.md
