@@ -72,7 +72,7 @@ var failures = []failure{
 func outageAndFailures(c *cluster, f fault) func() {
 	draw, addr := f.rand(), c.addrs[f.addr]
 	endOutage := c.openOutage(draw)
-	time.Sleep(pick(draw, 0, 100*ms, 5*sec, keepsAfter))
+	time.Sleep(pick(draw, 0, 100*ms, 5*sec, c.keepsAfter()))
 	var ends []func()
 	var failed []*host
 	for range pick(draw, 1, 2, 2, 3) {
@@ -131,7 +131,7 @@ func outageForStandby(c *cluster, f fault) func() {
 		standby = c.hosts[f.peer]
 	}
 	defer cutOff(standby)()
-	time.Sleep(pick(f.rand(), sec, keepsAfter))
+	time.Sleep(pick(f.rand(), sec, c.keepsAfter()))
 	c.expect(t.lasts() || c.mayMove(t.vip), "%s has left %s, because %s has no Consul", t.host.name, addr, standby.name)
 	if slices.Contains(c.ownersOf(addr), standby) { // it was handed the address before Consul missed it, so there is nothing to bring up
 		return nil
@@ -139,7 +139,7 @@ func outageForStandby(c *cluster, f fault) func() {
 	c.judge.then(f, availability.Handover, nil)
 	defer c.judge.then(f, availability.Handover, nil)
 	defer c.written(c.keys.Pin(addr.String()), kv.Nobody)()
-	bound := c.bindsWithin(keepsAfter, addr, standby)
+	bound := c.bindsWithin(c.keepsAfter(), addr, standby)
 	c.expect(!bound, "%s has brought up %s, which an operator has taken down", standby.name, addr)
 	return nil
 }

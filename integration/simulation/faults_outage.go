@@ -23,15 +23,13 @@ func keepingKinds() []kind {
 // what the mode promises. In other clusters they are faults like any other.
 var outageKinds = []kind{
 	{name: "long outage", weight: 3, lengths: []time.Duration{sec, 3 * sec, 5 * sec, 8 * sec, 12 * sec, 25 * sec, 40 * sec}, begin: outageAlone, cause: availability.NoConsul, cutsOnly: true, sparesOwners: true},
-	{name: "long outage for the owner", weight: 1, lengths: []time.Duration{25 * sec}, begin: outageForOwner, cause: availability.NoConsul, cutsOnly: true},
-	{name: "long outage and an event", weight: 2, lengths: []time.Duration{keepsAfter}, begin: outageAndEvent, cause: availability.NoConsul},
-	{name: "long outage and a fault of an address", weight: 1, lengths: []time.Duration{15 * sec}, begin: outageAndAddress, cause: availability.NoConsul, sparesOwners: true},
-	{name: "long outage and a split", weight: 1, lengths: []time.Duration{keepsAfter}, begin: outageAndSplit, cause: availability.NoConsul, blocks: true},
+	{name: "long outage for the owner", weight: 1, begin: outageForOwner, cause: availability.NoConsul, cutsOnly: true},
+	{name: "long outage and an event", weight: 2, begin: outageAndEvent, cause: availability.NoConsul},
+	{name: "long outage and a fault of an address", weight: 1, begin: outageAndAddress, cause: availability.NoConsul, sparesOwners: true},
+	{name: "long outage and a split", weight: 1, begin: outageAndSplit, cause: availability.NoConsul, blocks: true},
 }
 
 const (
-	// keepsAfter is how long after the start of an outage every hold has ended, and the kernel has removed what is not kept.
-	keepsAfter = 11 * time.Second
 	// resumesWithin is how long after an outage keepers have their locks again, and the outage counts no more.
 	resumesWithin = 22 * time.Second
 	// givesWayWithin is the gap when a keeper gives way: that of a proof, if the released frame gets lost.
@@ -39,6 +37,9 @@ const (
 	// atOnce is how long an agent may take for what it does without waiting.
 	atOnce = 50 * time.Millisecond
 )
+
+// keepsAfter is how long after the start of an outage every hold has ended, and the kernel has removed what is not kept.
+func (c *cluster) keepsAfter() time.Duration { return c.base.Consul.SessionTTL + sec }
 
 // expect reports a violation unless ok holds or other faults may be the cause.
 func (c *cluster) expect(ok bool, format string, args ...any) {
@@ -75,6 +76,7 @@ type ownership struct {
 	host    *host
 	process *process
 	address *address
+	session string // that holds the lock, if any
 }
 
 // ownershipOf returns the present binding of an address, if one host has it.
@@ -83,9 +85,10 @@ func (c *cluster) ownershipOf(v config.VIP) (t ownership, ok bool) {
 	if h == nil {
 		return t, false
 	}
+	session := c.ledger.lock(c.lockOf(v.Addr())).Session
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t = ownership{vip: v, host: h, process: h.process}
+	t = ownership{vip: v, host: h, process: h.process, session: session}
 	c.locked(func() { t.address = h.kernel.addresses[v.Addr()] })
 	return t, true
 }
@@ -129,7 +132,7 @@ func outageAlone(c *cluster, f fault) func() {
 	time.Sleep(f.lasts - min(f.lasts, sec))
 	for _, t := range ownerships {
 		c.expect(t.lasts() || !t.vip.OnOutage.Keeps(), "%s has left %s in an outage", t.vip.Addr(), t.host.name)
-		c.expect(!t.lasts() || t.vip.OnOutage.Keeps() || f.lasts < keepsAfter, "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
+		c.expect(!t.lasts() || t.vip.OnOutage.Keeps() || f.lasts < c.keepsAfter(), "%s keeps %s, which it is to release", t.host.name, t.vip.Addr())
 	}
 	await()
 	c.judge.add(hit{fault: f.number, cause: availability.NoConsul, ending: true})
@@ -138,7 +141,9 @@ func outageAlone(c *cluster, f fault) func() {
 	}
 	for _, t := range ownerships {
 		if t.vip.OnOutage.Keeps() && !c.mayMove(t.vip) {
-			c.expect(t.lasts(), "%s has left %s after an outage", t.vip.Addr(), t.host.name)
+			// A standby whose session has survived cannot tell a short outage from a failure of the owner alone.
+			_, survived := c.consul.Session(t.session)
+			c.expect(t.lasts() || !survived && f.lasts < c.keepsAfter(), "%s has left %s after an outage", t.vip.Addr(), t.host.name)
 			c.expect(t.runs(), "%s has ended because of an outage, although it kept %s", t.host.name, t.vip.Addr())
 		}
 	}
@@ -154,15 +159,15 @@ func outageForOwner(c *cluster, f fault) func() {
 	addr, await := t.vip.Addr(), func() {}
 	gap := c.watchGap(addr)
 	if f.draw%3 == 0 { // the others come back first
-		c.consul.StopServers(keepsAfter)
-		await = func() { time.Sleep(keepsAfter + resumesWithin) }
+		c.consul.StopServers(c.keepsAfter())
+		await = func() { time.Sleep(c.keepsAfter() + resumesWithin) }
 	}
 	f.host = c.indexOf(t.host)
 	end := pick(f.rand(), agentKilled, agentFrozen, agentCut)(c, f)
 	defer end()
 	await()
-	time.Sleep(f.lasts)
-	if c.nuisances.has(refusals) { // to a member with a new session that is a severe outage
+	time.Sleep(2*c.base.Consul.SessionTTL + 5*sec) // until Consul has ended the session, whatever gossip says
+	if c.nuisances.has(refusals) {                 // to a member with a new session that is a severe outage
 		time.Sleep(resumesWithin)
 	}
 	if c.failsOver(addr) { // the next holder waits for the keeper to get a session
@@ -256,7 +261,7 @@ func outageAndEvent(c *cluster, f fault) func() {
 	e := pick(f.rand(), c.endings(t.vip)...)
 	e.within += c.net.slowness().Exchange()
 	defer cutOff(c.allHosts()...)()
-	time.Sleep(f.lasts)
+	time.Sleep(c.keepsAfter())
 	if c.theme != outageFaults {
 		return nil // the other faults are the events
 	}
@@ -273,8 +278,8 @@ func outageAndEvent(c *cluster, f fault) func() {
 
 // outageAndAddress lets something happen to one address at any moment of an outage. The others are still owed.
 func outageAndAddress(c *cluster, f fault) func() {
-	await, draw := c.outage(f, f.lasts), f.rand()
-	time.Sleep(time.Duration(draw.Int64N(int64(keepsAfter))))
+	await, draw := c.outage(f, c.keepsAfter()+4*sec), f.rand()
+	time.Sleep(time.Duration(draw.Int64N(int64(c.keepsAfter()))))
 	c.judge.revoke(c.groupOf(c.addrs[f.addr])...)
 	c.judge.add(hit{fault: f.number, cause: availability.LockLost, addrs: c.groupOf(c.addrs[f.addr]), exits: true})
 	end := pick(draw, forgedClaim, strangerArrives)(c, f)
@@ -292,12 +297,12 @@ func outageAndSplit(c *cluster, f fault) func() {
 	addr := t.vip.Addr()
 	heal := c.splitOff(t.host.kernel)
 	defer cutOff(t.host)()
-	time.Sleep(f.lasts + 5*sec)
+	time.Sleep(c.keepsAfter() + 5*sec)
 	c.awaitMove(t)
 	forAll := f.draw%3 != 0
 	if forAll {
 		defer cutOff(slices.DeleteFunc(c.allHosts(), func(h *host) bool { return h == t.host })...)()
-		time.Sleep(f.lasts)
+		time.Sleep(c.keepsAfter())
 	}
 	time.Sleep(time.Duration(f.draw) * ms)
 	heal()

@@ -21,7 +21,7 @@ func ownerFailsWithoutServers(c *cluster, f fault) func() {
 		return nil
 	}
 	defer owner.blockServerPort()()
-	time.Sleep(pick(draw, 100*ms, 5*sec, keepsAfter))
+	time.Sleep(pick(draw, 100*ms, 5*sec, c.keepsAfter()))
 	end := c.failOwner(f, owner, pick(draw, failures...))
 	time.Sleep(pick(draw, 300*ms, 5*sec))
 	if end != nil {

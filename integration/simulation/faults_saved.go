@@ -53,10 +53,10 @@ func (h *host) hasCurrentFile() bool {
 func outageAndRestarts(c *cluster, f fault) func() {
 	draw := f.rand()
 	endOutage := c.openOutage(draw)
-	time.Sleep(pick(draw, sec, 5*sec, keepsAfter))
+	time.Sleep(pick(draw, sec, 5*sec, c.keepsAfter()))
 	ownerships := c.keptOwnerships()
 	c.restartAll(f, draw)
-	time.Sleep(keepsAfter)
+	time.Sleep(c.keepsAfter())
 	for _, t := range ownerships {
 		c.expect(t.lasts(), "%s has left %s at a restart in an outage", t.vip.Addr(), t.host.name)
 	}
@@ -72,7 +72,7 @@ func outageAndRestarts(c *cluster, f fault) func() {
 func outageAndSpoiledFiles(c *cluster, f fault) func() {
 	draw := f.rand()
 	endOutage := c.openOutage(draw)
-	time.Sleep(pick(draw, 0, 5*sec, keepsAfter))
+	time.Sleep(pick(draw, 0, 5*sec, c.keepsAfter()))
 	for _, h := range c.hosts {
 		defer c.spoil(h, draw)()
 	}

@@ -69,7 +69,7 @@ func TestAddressLeavesADeadServiceWhileAllChecksFlapInAnOutage(t *testing.T) {
 		s.perform(func() {
 			s.crashLoop(fault{}, loopCrashes, s.hosts...)
 			defer cutOff(s.hosts...)()
-			time.Sleep(keepsAfter)
+			time.Sleep(s.keepsAfter())
 			defer s.owner().killService(web.Service)()
 			assert.True(t, eventually(5*sec, func() bool { return !slices.ContainsFunc(s.addrs, s.lacksService) }), "a client gets no page")
 		})

@@ -77,7 +77,7 @@ var showings = []showing{
 	}},
 	{"forged signals", 3, withFailover, func(s script, owner *host) {
 		defer cutOff(s.hosts...)()
-		time.Sleep(keepsAfter)
+		time.Sleep(s.keepsAfter())
 		defer s.begin("crash", owner)()
 		defer s.begin("forged signals", owner)()
 		forgedSignals(s.cluster, fault{lasts: outlasts})

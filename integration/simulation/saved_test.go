@@ -94,7 +94,7 @@ func TestConsulReturnsJustAfterARestart(t *testing.T) {
 func TestRestartedStandbysTakeOver(t *testing.T) {
 	inOutages(t, checkedFailover(), func(s script, loseConsul func() func()) {
 		defer loseConsul()()
-		time.Sleep(keepsAfter)
+		time.Sleep(s.keepsAfter())
 		for _, h := range s.hosts {
 			s.replace(h, restart)
 		}
@@ -230,7 +230,7 @@ func TestForgottenHostIsVetoed(t *testing.T) {
 func TestNoKeepingAfterASuspend(t *testing.T) {
 	inOutages(t, shippedFailover(), func(s script, loseConsul func() func()) {
 		defer loseConsul()()
-		time.Sleep(keepsAfter)
+		time.Sleep(s.keepsAfter())
 		slept := s.owner()
 		wake := suspend(s.cluster, s.on(slept))
 		time.Sleep(20 * sec)
