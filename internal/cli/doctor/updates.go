@@ -2,17 +2,15 @@ package doctor
 
 import (
 	"context"
-	"fmt"
-	"slices"
 
 	"github.com/consul-vip/consul-vip/internal/report/status"
-	"github.com/consul-vip/consul-vip/internal/system/command"
+	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
 // taskUpdates decides whether the agent can tell an update of its job from a stop.
 type taskUpdates struct {
 	status.NomadAccess
-	version []int // of the nomad on PATH; nil if it is unknown or does not matter
+	version nomad.Version // of the nomad on PATH; nil if it is unknown or does not matter
 }
 
 // taskAPISuffices is the first version of Nomad whose servers accept the identity of an allocation that they are stopping.
@@ -28,20 +26,11 @@ func readUpdates(ctx context.Context, socket string) *taskUpdates {
 	}
 	u := &taskUpdates{NomadAccess: access}
 	if u.TaskAPI && !u.HTTP {
-		u.version = readNomadVersion(ctx)
+		run, cancel := context.WithTimeout(ctx, nomadTimeout)
+		defer cancel()
+		u.version, _ = nomad.InstalledVersion(run) // the finding says that it is unknown
 	}
 	return u
-}
-
-// readNomadVersion runs the program, because Nomad's API tells its version only to a token.
-func readNomadVersion(ctx context.Context) []int {
-	ctx, cancel := context.WithTimeout(ctx, nomadTimeout)
-	defer cancel()
-	v := make([]int, 3)
-	if _, err := fmt.Sscanf(command.Run(ctx, command.Spec{Args: []string{"nomad", "version"}}).Output, "Nomad v%d.%d.%d", &v[0], &v[1], &v[2]); err != nil {
-		return nil
-	}
-	return v
 }
 
 // nomadUpdates finds an agent that hands its addresses over at each update of its job.
@@ -51,7 +40,7 @@ func nomadUpdates(f *Facts) []Finding {
 	}
 	u, found := f.Task.updates, "the agent cannot read its allocation in Nomad"
 	switch {
-	case u.HTTP, u.TaskAPI && slices.Compare(u.version, taskAPISuffices) >= 0:
+	case u.HTTP, u.TaskAPI && u.version != nil && !u.version.Before(taskAPISuffices...):
 		return ok("the agent can read its allocation, so an update of the job moves no address")
 	case u.Outage:
 		return skipped("Nomad's servers do not answer the agent")

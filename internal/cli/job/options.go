@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
 // Options are what a job needs besides the configuration. The methods parse the values of flags.
@@ -18,7 +20,7 @@ type Options struct {
 	Memory      int               // in MB; 0 selects the default
 	MaxParallel int               // the clients that are updated at a time
 
-	nomad       version
+	nomad       nomad.Version
 	nodePool    string
 	constraints []constraint
 }

@@ -58,7 +58,7 @@ func (o *Options) CheckPlacement() error {
 		}
 	}
 	switch pool := cmp.Or(o.pool(), defaultPool); {
-	case o.pool() != "" && o.nomad.before(1, 6):
+	case o.pool() != "" && o.nomad.Before(1, 6):
 		return errors.New("node pools need Nomad 1.6 or later")
 	case slices.Contains(o.oneOf(poolAttribute), allPools):
 		return errors.New("no client has node.pool=all; use -node-pool=all instead")

@@ -5,34 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"regexp"
-	"slices"
-	"strconv"
 	"time"
+
+	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
-
-// version is a major and a minor version of Nomad, or nil if it is unknown.
-type version []int
-
-// before reports whether the version is known to be older than another.
-func (v version) before(major, minor int) bool {
-	return v != nil && slices.Compare(v, version{major, minor}) < 0
-}
-
-var versionSyntax = regexp.MustCompile(`^\s*(?:Nomad )?v?(\d{1,3})\.(\d{1,3})\b`)
 
 // SetNomadVersion takes a version such as "1.10", or the output of "nomad version".
 func (o *Options) SetNomadVersion(text string) error {
-	found := versionSyntax.FindStringSubmatch(text)
-	if found == nil {
-		return errors.New("not a version; use a value such as 1.10")
+	v, err := nomad.ParseVersion(text)
+	if err != nil {
+		return err
 	}
-	major, _ := strconv.Atoi(found[1])
-	minor, _ := strconv.Atoi(found[2])
-	o.nomad = version{major, minor}
-	if o.nomad.before(1, 5) { // which brought the block identity
+	return o.writeFor(v)
+}
+
+func (o *Options) writeFor(v nomad.Version) error {
+	if v.Before(1, 5) { // which brought the block identity
 		return errors.New("the job needs Nomad 1.5 or later")
 	}
+	o.nomad = v
 	return nil
 }
 
@@ -47,17 +38,15 @@ func (o *Options) FindNomadVersion(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
-	nomad := exec.CommandContext(ctx, "nomad", "version")
-	nomad.WaitDelay = time.Second // a wrapper's child may keep the output open
-	out, err := nomad.Output()
+	v, err := nomad.InstalledVersion(ctx)
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil
 	}
 	if err == nil {
-		err = o.SetNomadVersion(string(out))
+		err = o.writeFor(v)
 	}
 	if err != nil {
-		return fmt.Errorf("asking %s for its version, because -nomad-version is not set: %w", nomad.Path, err)
+		return fmt.Errorf("asking nomad for its version, because -nomad-version is not set: %w", err)
 	}
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/hashicorp/consul/api"
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -106,5 +106,5 @@ func (a API) Get(ctx context.Context, path string, answer any) error {
 
 // NobodyListens reports whether an error of Get says that there is no agent at the address.
 func NobodyListens(err error) bool {
-	return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.ENETUNREACH)
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH)
 }
