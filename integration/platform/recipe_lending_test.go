@@ -50,7 +50,7 @@ func TestLendingPools(t *testing.T) {
 	answers := func(text string) scene.Condition {
 		return r.prints(first, "curl -sS --max-time 5 http://10.77.0.100:8000/", "^"+text+"$")
 	}
-	deploys("shop", shop)
+	deploys("shop", shop, `"5s"`, `"20s"`) // this shutdown_delay makes the next deployment give the address back
 	r.AwaitWithin(2*scene.Soon, answers("Hello"))
 	p := r.startsPrometheus(r.bootInstalled(r.Observer), "teams")
 	r.Await(p.says(`consul_vip_service_address{cluster=%q}`, map[string]string{shop.Name: "1"}))
