@@ -38,8 +38,7 @@ The metrics ` + "`go_*` and `process_*`" + ` are those of Prometheus's Go client
 func TestDocumentation(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(intro)
-	a := withVIPs(1)
-	a.snapshot.Pools, a.snapshot.Addresses[0].Service, a.snapshot.Addresses[0].Pool = []Pool{{}}, "web", "public"
+	a := withPool()
 	a.snapshot.Counters.FramesSent = map[string]uint64{"ping": 1}
 	scraped := scrape(t, a)
 	for _, f := range families {
