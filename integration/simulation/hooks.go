@@ -88,6 +88,18 @@ func (d *diary) toldFitness(addr netip.Addr) config.HookEvent {
 	return d.fitness[addr.String()]
 }
 
+// delaysExit reports whether a hook is being told of a loss or a conflict. A process that exits for it waits for that hook.
+func (d *diary) delaysExit() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for addr, runs := range d.running {
+		if runs && (d.last[addr] == config.HookLost || d.last[addr] == config.HookConflict) {
+			return true
+		}
+	}
+	return false
+}
+
 // begin judges what a program is told.
 func (d *diary) begin(told map[string]string) (takes time.Duration, fails error) {
 	addr, event := told["ADDRESS"], config.HookEvent(told["EVENT"])

@@ -134,8 +134,10 @@ func (c *cluster) canServe(h *host, addr netip.Addr) bool {
 // counts after one look of the judge, which would otherwise miss a quick restart of the only host that may serve.
 func (c *cluster) works(h *host) bool {
 	c.mu.Lock()
-	runs := h.runs() && h.process.stopped == 0 && h.process.gate.ctx.Err() == nil && c.log.elapsed()-h.process.began > settleStep
+	p := h.process
+	runs := h.runs() && p.stopped == 0 && p.gate.ctx.Err() == nil && c.log.elapsed()-p.began > settleStep
 	c.mu.Unlock()
+	runs = runs && !p.diary.delaysExit()
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	k := h.kernel
