@@ -26,7 +26,7 @@ var availabilityMutations = []mutation{
 		"the service of a pool never flaps",
 		"internal/agent/discovery/flaps.go",
 		"g.Flapping = all[addr].Flapping() || groups[g.Group]", "g.Flapping = false",
-		"does not come to rest", "TestPreemptWaitsForAServiceThatWavers",
+		"goes back to a service that wavers", "TestPreemptWaitsForAServiceThatWavers",
 	},
 	{
 		"the watchdog counts a keeper's address as working",

@@ -149,7 +149,7 @@ func TestPreemptWaitsForAServiceThatWavers(t *testing.T) {
 			s.ailAgain(fault{}, loopCrashes, (*host).warn, preferred)
 			moves := s.watchMoves()
 			s.ailAgain(fault{}, 3, (*host).warn, preferred)
-			assert.Zero(t, moves())
+			assert.Zero(t, moves(), "it goes back to a service that wavers")
 			assert.True(t, eventually(time.Minute, func() bool { return s.hasAll(preferred) }), "it does not return")
 		}))
 	}, "a check", "a pool")

@@ -118,7 +118,7 @@ func TestHeardForMonths(t *testing.T) {
 // A check that bears a longer pause must not leave a new owner unwatched for longer.
 func TestAHostCanBeDeadAfterEightAnswers(t *testing.T) {
 	for misses, needed := range map[int]int{3: 3, 8: 8, 32: 8, 100: 8} {
-		require.False(t, State{Misses: misses, Heard: needed - 1}.Established(), "with %d misses", misses)
-		require.True(t, State{Misses: misses, Heard: needed}.Established(), "with %d misses", misses)
+		require.False(t, State{Misses: misses, Heard: needed - 1}.Established(), "wrong verdict with %d misses", misses)
+		require.True(t, State{Misses: misses, Heard: needed}.Established(), "wrong verdict with %d misses", misses)
 	}
 }
