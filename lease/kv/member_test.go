@@ -2,7 +2,6 @@ package kv
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -36,8 +35,7 @@ func TestMemberAsJSON(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			const forTheLastRelease = `,"groups":{},"moves":true,"awaits_bids":true,"skips_idle":true}`
-			assert.JSONEq(t, strings.TrimSuffix(test.json, "}")+forTheLastRelease, string(test.member.Encode()))
+			assert.JSONEq(t, test.json, string(test.member.Encode()))
 			var m Member
 			require.NoError(t, json.Unmarshal([]byte(test.json), &m))
 			assert.Equal(t, test.member, m)
