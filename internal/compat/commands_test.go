@@ -26,7 +26,7 @@ var commands = map[string]string{
 	"import":   "-config-id=x -strict",
 	"job":      "-binary=x -config=x -constraint=meta.a=b -cpu=100 -env=A=b -image=x -max-parallel=1 -memory=128 -node-pool=x -nomad-version=1.10 -vip=10.77.0.100",
 	"members":  operatorFlags,
-	"move":     operatorFlags + " -to=x -pin=false",
+	"move":     operatorFlags + " -to=x -pin -pin=false",
 	"policy":   "-config=x -env=A=b -node=x -vip=10.77.0.100",
 	"pools":    operatorFlags,
 	"probe":    operatorFlags + " -config=x -interface=x -tries=1 -window=1s",

@@ -10,7 +10,7 @@ import (
 )
 
 // storedFormats has a release of each format, the oldest first. testdata/stored/README.md says what was done with each.
-var storedFormats = []string{"a95abac", "6525974", "bc33410", "c1b1038", "e243ec7", "fccf9cb", "cce6d65"}
+var storedFormats = []string{"a95abac", "6525974", "bc33410", "c1b1038", "e243ec7", "fccf9cb", "cce6d65", "63a47c6"}
 
 // firstWithHistory is the format that brought the history, and the commands members and pools.
 const firstWithHistory = 4
@@ -56,6 +56,24 @@ func TestStoredDecisions(t *testing.T) {
 			assertHas(t, node, object{"state": "alive", "version": storedFormats[format-1], "drained": drained}, rowWith(t, members, "node", node))
 		}
 	})
+}
+
+// TestStoredFaults has what only the format 8 has: an IPv6 address that was taken from a dead host, and a contested address.
+func TestStoredFaults(t *testing.T) {
+	const stolen, contested = "fd77::186", "10.77.0.187"
+	c := serveStored(t, "63a47c6")
+	status, history := c.rows(t, "status"), c.rows(t, "history")
+
+	row := rowWith(t, status, "vip", stolen)
+	assertHas(t, "stolen", object{"state": "held", "node": "h1", "host": "fe80::ff:fe00:1", "moved": object{"from": "h4", "cause": "dead-host"}}, row)
+	assert.Contains(t, row["note"], "taken over from h4")
+	assertHas(t, "death", object{"addresses": []any{stolen}, "from": "h4", "to": "h1", "down_ms": 853.341}, rowWith(t, history, "cause", "dead-host"))
+	assertHas(t, "h4", object{"state": "gone"}, rowWith(t, c.rows(t, "members"), "node", "h4"))
+
+	row = rowWith(t, status, "vip", contested)
+	assertHas(t, "contested", object{"state": "free", "node": nil}, row)
+	assert.Contains(t, row["note"], "contested by 02:00:00:00:00:28 since 2027-01-05T19:04:43Z")
+	assertHas(t, "conflict", object{"addresses": []any{contested}, "from": "h1", "to": ""}, rowWith(t, history, "cause", "conflict"))
 }
 
 // TestStoredMovesWithoutAHistory has the formats whose records tell the last move, without a cause.

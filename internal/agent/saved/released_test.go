@@ -16,10 +16,13 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
+// The addresses that the format 8 has added.
+const stolen, contested = "fd77::186", "10.77.0.187"
+
 // TestReleasedFiles opens the files that h1 left at its second planned restart, in the clusters that
 // internal/compat/testdata/stored/README.md describes. These files never change.
 func TestReleasedFiles(t *testing.T) {
-	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7} {
+	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7, "63a47c6": 8} {
 		t.Run(commit, func(t *testing.T) {
 			data, err := os.ReadFile("testdata/" + commit + ".json")
 			require.NoError(t, err)
@@ -33,12 +36,16 @@ func TestReleasedFiles(t *testing.T) {
 			assert.Equal(t, []bool{false, false, true}, []bool{keys.Drained("h1"), keys.Drained("h2"), keys.Drained("h3")})
 			assert.Equal(t, "h2", keys.ServedBy(vip(1)))
 			assert.Equal(t, kv.RecordReleased, keys.Locks[vip(2)].Record.State)
-			assert.Equal(t, peer.ParseMACs([]string{"02:00:00:00:00:02"}), peer.MACsOf(keys, "h2"))
+			macs := []string{"02:00:00:00:00:02"}
 			var left []netip.Addr
 			for _, n := range []int{0, 3, 4, 5} {
 				assert.Equal(t, "h1", keys.ServedBy(vip(n)))
 				left = append(left, netip.MustParseAddr(vip(n)))
 			}
+			if format >= 8 {
+				left, macs = append(left, netip.MustParseAddr(stolen)), append(macs, "02:00:00:00:02:02")
+			}
+			assert.Equal(t, peer.ParseMACs(macs), peer.MACsOf(keys, "h2"))
 			assert.ElementsMatch(t, left, s.Left)
 			assert.Len(t, s.Adoptions, 1)
 			assert.Equal(t, map[string]health.State{"web": {Known: true, Fit: true}}, s.Checks)
@@ -54,6 +61,26 @@ func TestReleasedFiles(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestReleasedFaults has an IPv6 address that was taken from a dead host, and a contested address.
+func TestReleasedFaults(t *testing.T) {
+	data, err := os.ReadFile("testdata/63a47c6.json")
+	require.NoError(t, err)
+	s, err := decode(data)
+	require.NoError(t, err)
+
+	assert.Equal(t, "h1", s.Keys.ServedBy(stolen))
+	record := s.Keys.Locks[stolen].Record
+	assert.Equal(t, "h4", record.TookFrom)
+	assert.Equal(t, &kv.Unheard{Node: "h4", Member: 43}, record.Unheard)
+	require.Len(t, record.Silent, 1)
+	assert.Equal(t, "h4", record.Silent[0].Node)
+
+	record = s.Keys.Locks[contested].Record
+	require.Equal(t, kv.RecordContested, record.State)
+	assert.Equal(t, "02:00:00:00:00:28", record.Contested.MAC)
+	assert.Equal(t, 4, record.Contested.Tries)
 }
 
 // leavesOf returns each value of a file by its path, also those inside the keys.
