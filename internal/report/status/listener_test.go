@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/pipes"
 )
 
 // crowd is a listener at which another client is always waiting.
@@ -78,27 +80,6 @@ func TestGraceBeginsWhenTheServerReads(t *testing.T) {
 	})
 }
 
-// queue is a listener whose clients are in a channel.
-type queue struct {
-	net.Listener
-	servers chan net.Conn
-}
-
-func (q queue) Accept() (net.Conn, error) {
-	if conn, ok := <-q.servers; ok {
-		return conn, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (q queue) Close() error { close(q.servers); return nil }
-
-func (q queue) dial() net.Conn {
-	client, server := net.Pipe()
-	q.servers <- server
-	return client
-}
-
 // slowlyReady is an agent that needs longer than the grace to say that it is ready.
 type slowlyReady struct{ Source }
 
@@ -109,14 +90,15 @@ func (slowlyReady) Ready(context.Context) error {
 
 func TestAHealthCheckMakesNoRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := queue{servers: make(chan net.Conn, 2*httpLimits.connections)}
+		clients := 2 * httpLimits.connections
+		l := pipes.Listen(clients)
 		go func() {
-			_ = serve(t.Context(), q, Handler(slowlyReady{}, nil, nil, nil), httpLimits, hclog.NewNullLogger())
+			_ = serve(t.Context(), l, Handler(slowlyReady{}, nil, nil, nil), httpLimits, hclog.NewNullLogger())
 		}()
 		client := http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-			check := q.dial()
-			for range cap(q.servers) - 1 {
-				q.dial()
+			check := l.Dial()
+			for range clients - 1 {
+				l.Dial()
 			}
 			return check, nil
 		}}}

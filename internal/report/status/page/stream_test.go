@@ -13,25 +13,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/pipes"
 )
-
-// pipes is a listener for connections inside a bubble.
-type pipes struct {
-	accepted chan net.Conn
-	closed   chan struct{}
-}
-
-func (p pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.accepted:
-		return c, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (p pipes) Close() error   { close(p.closed); return nil }
-func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
 // site is a server with a page and a client of it.
 type site struct {
@@ -43,11 +27,9 @@ type site struct {
 // inSite runs a test in a bubble, against a server whose timeouts are shorter than a stream.
 func inSite(t *testing.T, v *View, test func(s *site)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := pipes{make(chan net.Conn), make(chan struct{})}
+		l := pipes.Listen(0)
 		transport := &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
-			client, server := net.Pipe()
-			l.accepted <- server
-			return client, nil
+			return l.Dial(), nil
 		}}
 		source := newFakeSource(v)
 		server := &http.Server{Handler: newMux(source), ReadTimeout: 2 * time.Second, WriteTimeout: 2 * time.Second}
