@@ -65,25 +65,11 @@ var unexportedSentences = map[string][]string{
 	"internal/system": {
 		// The results of checks in those reasons.
 		"it has not run yet",
-		"status %s",
 	},
 	"internal/cli": {
-		// How doctor reads them.
-		`^(?:status 503|exit status)`,
-		`^check (\S+): (.*)`,
-		"has not run yet",
 		// The reason of a planned stop, which status finds in the history.
 		"stopped by signal: %s",
 		"stopped by signal",
-	},
-	"internal/peer": {
-		// A member's key says that another program or machine has the address.
-		" by another program",
-		" to lo",
-		"another machine answers for the address, with the MAC ",
-		// Why it is not fit.
-		"check ",
-		"its service is not healthy",
 	},
 	"internal/report": {
 		// The settings in a member's key.

@@ -8,11 +8,9 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/netif"
 )
 
 // The largest cluster with which a failover without Consul is tested. A bidder has 20 ms to signal all contenders and to bind
@@ -61,7 +59,7 @@ func (l Local) Contenders(s *kv.State, addr netip.Addr) (macs []net.HardwareAddr
 // foundInterface reports whether a member has an interface for an address, even if it cannot take the address now.
 func foundInterface(m kv.Member, name string) bool {
 	for reason, names := range m.Ineligible {
-		if !strings.HasPrefix(reason, netif.ErrNoInterface.Error()) && slices.Contains(names, name) {
+		if m.Meanings[reason].Kind != kv.NoInterface && slices.Contains(names, name) {
 			return true
 		}
 	}

@@ -1,27 +1,22 @@
 package peer
 
 import (
-	"errors"
+	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// The members of all versions report these two facts only in words.
-const (
-	boundByOther    = " by another program" // the end of a netif.ForeignError
-	strangerAnswers = "another machine answers for the address, with the MAC "
-)
-
 // StrangerError is what the holder of a lock reports while a stranger blocks its takeover.
-func StrangerError(mac net.HardwareAddr) error { return errors.New(strangerAnswers + mac.String()) }
+func StrangerError(mac net.HardwareAddr) error {
+	return kv.Meaning{Kind: kv.Stranger, MAC: mac.String()}.Wrap(fmt.Errorf("another machine answers for the address, with the MAC %s", mac))
+}
 
 // HasOtherProgram reports whether a member's key says that another program has bound an address on its host. s may be nil.
 func HasOtherProgram(s *kv.State, vip, node string) bool {
-	return s != nil && strings.HasSuffix(s.WhyIneligible(vip, node), boundByOther)
+	return s != nil && s.IneligibleMeans(vip, node).Kind == kv.OtherProgram
 }
 
 // OtherPrograms returns the members for which [HasOtherProgram] is true, in order.
@@ -46,7 +41,7 @@ func SecondOwners(s *kv.State, vip string) []string {
 		return nil
 	}
 	return slices.DeleteFunc(OtherPrograms(s, vip), func(node string) bool {
-		return node == owner || strings.HasSuffix(s.WhyIneligible(vip, node), " to lo"+boundByOther)
+		return node == owner || s.IneligibleMeans(vip, node).Interface == "lo"
 	})
 }
 
@@ -54,14 +49,15 @@ func SecondOwners(s *kv.State, vip string) []string {
 // empty if they wait for none.
 func Awaited(s *kv.State, vip string) string {
 	record, nodes := s.Locks[vip].Record, OtherPrograms(s, vip)
-	mac, blocks := strings.CutPrefix(s.WhyFailing(vip), strangerAnswers)
+	failing := s.FailingMeans(vip)
+	blocks := failing.Kind == kv.Stranger
 	switch status, _ := s.Owner(vip); {
 	case status == kv.StatusForeign, s.Pin(vip) == kv.Nobody, s.ServedBy(vip) != "" && !blocks:
 		return ""
 	case len(nodes) > 0:
 		return "keepalived or another program on " + printable.List(nodes, printable.Few)
 	case blocks:
-		return "the machine with the MAC " + mac
+		return "the machine with the MAC " + failing.MAC
 	case record.State == kv.RecordContested && len(s.Contenders(vip)) > 0:
 		return "the machine with the MAC " + record.Contested.MAC
 	}

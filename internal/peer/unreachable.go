@@ -3,7 +3,6 @@ package peer
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -24,5 +23,5 @@ func UnreachableIn(s *kv.State) []kv.Unreachable {
 // MayWait reports whether the holder of an address's lock may be waiting for a stranger. It then does not answer for the address,
 // although its record may name no previous owner.
 func MayWait(s *kv.State, vip string) bool {
-	return len(OtherPrograms(s, vip)) > 0 || strings.HasPrefix(s.WhyFailing(vip), strangerAnswers)
+	return len(OtherPrograms(s, vip)) > 0 || s.FailingMeans(vip).Kind == kv.Stranger
 }

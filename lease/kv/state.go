@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	json "github.com/go-json-experiment/json/v1"
 	"github.com/hashicorp/consul/api"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
@@ -184,17 +183,14 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 		f, known := last.Former[node]
 		if !known || f.Index != p.ModifyIndex {
 			f = Former{Index: p.ModifyIndex}
-			if json.Unmarshal(printable.JSON(p.Value), &f.Member) != nil {
-				f.Member = Member{}
-			}
+			f.Member, _ = parseMember(p.Value)
 		}
 		s.Former[node] = f
 		return
 	}
 	m, known := last.Members[node]
 	if !known || m.Session != p.Session || last.members[node] != p.ModifyIndex {
-		m = Member{}
-		if json.Unmarshal(printable.JSON(p.Value), &m) != nil {
+		if m, known = parseMember(p.Value); !known {
 			return
 		}
 	}

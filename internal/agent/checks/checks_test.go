@@ -1,12 +1,15 @@
 package checks
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/system/health"
 	_ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // An outsider may take an address only if it can tell that it is fit. A link that is up says nothing of a service.
@@ -31,5 +34,31 @@ func TestWhichAddressesNeedConsul(t *testing.T) {
 	} {
 		assert.Equal(t, tt.needs, s.Fitness(&config.VIP{Require: tt.require}).NeedsConsul, tt.require)
 		assert.Equal(t, tt.inAPool, s.Fitness(&config.VIP{Require: tt.require, Service: "web"}).NeedsConsul, "%s, in a pool", tt.require)
+	}
+}
+
+// Agents of 0.15.0 read the sentence, so it must not change yet.
+func TestWhatOtherMembersLearnOfACheck(t *testing.T) {
+	for sentence, tt := range map[string]struct {
+		state health.State
+		want  kv.Meaning
+	}{
+		"check db: the check has not run yet": {health.State{}, kv.Meaning{Kind: kv.NoResult, Check: "db"}},
+		"check db: exit status 1": {
+			health.State{Known: true, Reason: "exit status 1", Declined: true},
+			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "exit status 1", Declined: true},
+		},
+		"check db: up is warning": {
+			health.State{Known: true, Fit: true, Warning: true, Reason: "up is warning"},
+			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "up is warning"},
+		},
+	} {
+		db := &serviceCheck{}
+		db.state.Set(tt.state)
+		s := Set{running: map[string]*serviceCheck{"db": db}}
+		r := s.Fitness(&config.VIP{Require: []string{"db"}})
+		err := cmp.Or(r.Unknown, r.Unfit, r.Warning)
+		assert.EqualError(t, err, sentence)
+		assert.Equal(t, tt.want, kv.MeaningOf(err), sentence)
 	}
 }

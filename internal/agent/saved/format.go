@@ -54,9 +54,10 @@ type key struct {
 }
 
 type result struct {
-	Fit     bool   `json:"fit"`
-	Warning bool   `json:"warning,omitempty"`
-	Reason  string `json:"reason,omitempty"`
+	Fit      bool   `json:"fit"`
+	Warning  bool   `json:"warning,omitempty"`
+	Reason   string `json:"reason,omitempty"`
+	Declined bool   `json:"declined,omitempty"`
 }
 
 // service is an instance that asks for addresses of a pool.
@@ -77,10 +78,10 @@ func (s *State) encode() ([]byte, error) {
 		Restarted: s.Restarted.UTC(), Definitions: s.Definitions,
 	}
 	for name, c := range s.Checks {
-		f.Checks[name] = result{c.Fit, c.Warning, c.Reason}
+		f.Checks[name] = result{c.Fit, c.Warning, c.Reason, c.Declined}
 	}
 	for _, i := range s.Instances {
-		f.Services = append(f.Services, service{i.ID, i.Service, i.Tags, i.Port, i.Checked, result{i.Health == discovery.Healthy, i.Warning, i.Detail}})
+		f.Services = append(f.Services, service{i.ID, i.Service, i.Tags, i.Port, i.Checked, result{i.Health == discovery.Healthy, i.Warning, i.Detail, false}})
 	}
 	return json.Marshal(f)
 }
@@ -130,7 +131,7 @@ func decode(data []byte) (*State, error) {
 		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted, learned: cmp.Or(f.Learned, f.Written),
 	}
 	for name, r := range f.Checks {
-		s.Checks[name] = health.State{Known: true, Fit: r.Fit, Warning: r.Warning, Reason: printable.Line(r.Reason)}
+		s.Checks[name] = health.State{Known: true, Fit: r.Fit, Warning: r.Warning, Reason: printable.Line(r.Reason), Declined: r.Declined || kv.StoredDeclined(r.Reason)}
 	}
 	for _, v := range f.Services {
 		i := discovery.Instance{ID: v.ID, Service: v.Name, Tags: v.Tags, Port: v.Port, Checked: v.Checked, Warning: v.Warning, Detail: printable.Line(v.Reason)}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,6 +19,9 @@ import (
 
 // The addresses that the format 8 has added.
 const stolen, contested = "fd77::186", "10.77.0.187"
+
+// retired matches the flags that only told agents before 0.15.0 what a member was able to do.
+var retired = regexp.MustCompile(`\.value\.(moves|awaits_bids|skips_idle)$`)
 
 // TestReleasedFiles opens the files that h1 left at its second planned restart, in the clusters that
 // internal/compat/testdata/stored/README.md describes. These files never change.
@@ -57,7 +61,9 @@ func TestReleasedFiles(t *testing.T) {
 			require.NoError(t, err)
 			got := leavesOf(t, rewritten)
 			for path, value := range leavesOf(t, data) {
-				assert.Equal(t, value, got[path], "%s after a rewrite", path)
+				if !retired.MatchString(path) {
+					assert.Equal(t, value, got[path], "%s after a rewrite", path)
+				}
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -25,14 +26,15 @@ func TestAddressTakenByAnotherProgram(t *testing.T) {
 			f.vip.notifications.set(mayBeForeign) // the other program has removed it since
 			synctest.Wait()
 			f.mu.Lock()
-			f.takenErr = netif.ErrForeign
+			f.takenErr = &netif.ForeignError{Addr: f.vip.Config().Addr(), Interface: "eth0"}
 			f.mu.Unlock()
 			f.vip.notifications.set(mayBeForeign)
 		})
 		assert.Equal(t, foreign, o.how)
 		assert.True(t, o.left().Unclean)
 		assert.Equal(t, bindsAndReleases, f.recorded())
-		require.ErrorIs(t, f.contender.last().Ineligible, netif.ErrForeign)
+		f.vip.fitness.recheckForeign()
+		require.Equal(t, kv.Meaning{Kind: kv.OtherProgram, Interface: "eth0"}, kv.MeaningOf(f.vip.Ineligible()), "also during the back-off")
 		time.Sleep(shortestBackOff)
 		synctest.Wait()
 		require.NoError(t, f.contender.last().Ineligible, "unbinding has removed it")

@@ -9,14 +9,13 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/netif"
 )
 
 func TestConflicts(t *testing.T) {
 	answeredBy := func(hosts ...byte) func(*Facts) {
 		return func(f *Facts) {
 			beside := member(3)
-			beside.Ineligible = map[string][]string{new(netif.ForeignError).Error(): {vip4}}
+			beside.Ineligible, beside.Meanings = map[string][]string{"bound": {vip4}}, map[string]kv.Meaning{"bound": {Kind: kv.OtherProgram}}
 			f.join(member(1, vip4), member(2, vip4), beside)
 			f.Claimed = []claimedAddress{{Addr: ip(vip4)}}
 			for _, h := range hosts {

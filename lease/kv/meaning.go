@@ -1,0 +1,70 @@
+package kv
+
+import (
+	"errors"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+)
+
+// Meaning is what a reason in a member's key means to programs, so that none has to read the sentence. An error gets its
+// meaning where it is created, and keeps it when it is wrapped. The zero Meaning is that of a reason which is only shown.
+type Meaning struct {
+	Kind Kind `json:"kind"`
+	// Check is the name of a required check; it is empty for the service of a pool. Result is what the check has found, for people.
+	Check  string `json:"check,omitempty"`
+	Result string `json:"result,omitempty"`
+	// Declined says that the service has answered no, as a database's replica does.
+	Declined  bool   `json:"declined,omitempty"`
+	Interface string `json:"interface,omitempty"`
+	MAC       string `json:"mac,omitempty"`
+}
+
+// Kind is the kind of a [Meaning]. Members of other releases read it, so a value never changes.
+type Kind string
+
+// The kinds.
+const (
+	NotPassing   Kind = "not-passing"   // Check has failed, or has a warning
+	NoResult     Kind = "no-result"     // Check has not run yet
+	NoInterface  Kind = "no-interface"  // the host has no interface for the address
+	OtherProgram Kind = "other-program" // another program has bound the address to Interface
+	Stranger     Kind = "stranger"      // the machine with MAC answers for the address, and blocks the takeover
+)
+
+// Wrap gives err the meaning m, and keeps its text. err must not be nil.
+func (m Meaning) Wrap(err error) error {
+	// As they will be read back from Consul; otherwise the member would rewrite its key for ever.
+	m.Check, m.Result, m.Interface = printable.Line(m.Check), printable.Line(m.Result), printable.Line(m.Interface)
+	return &meant{err, m}
+}
+
+// MeaningOf returns the meaning of err, which may be nil.
+func MeaningOf(err error) Meaning {
+	if e, ok := errors.AsType[*meant](err); ok {
+		return e.meaning
+	}
+	return Meaning{}
+}
+
+type meant struct {
+	error
+	meaning Meaning
+}
+
+func (e *meant) Unwrap() error { return e.error }
+
+// IneligibleMeans returns the meaning of [State.WhyIneligible].
+func (s *State) IneligibleMeans(name, node string) Meaning {
+	return s.Members[node].Meanings[s.WhyIneligible(name, node)]
+}
+
+// UnfitMeans returns the meaning of [State.WhyUnfit].
+func (s *State) UnfitMeans(name, node string) Meaning {
+	return s.Members[node].Meanings[s.WhyUnfit(name, node)]
+}
+
+// FailingMeans returns the meaning of [State.WhyFailing].
+func (s *State) FailingMeans(name string) Meaning {
+	_, owner := s.Owner(name)
+	return s.Members[owner].Meanings[s.WhyFailing(name)]
+}
