@@ -95,8 +95,9 @@ func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.holdLock(ours).acquired()
 		v := observed{State: &kv.State{Members: map[string]kv.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
-		for reason, want := range map[string]bool{kv.ErrServed.Error(): false, "its successor h3 did not answer": true} {
-			h := &Held{process: b.process, Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1, Reason: reason}}
+		for reason, want := range map[error]bool{kv.ErrServed: false, kv.ErrUnfit: true} {
+			h := &Held{process: b.process, Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1}}
+			h.Previous.Explain(reason)
 			_, transfers := (&holdLoop{held: h}).standIn(v, &Lock{Name: vip, ServedBy: "h2"})
 			assert.Equal(t, want, transfers, reason)
 		}

@@ -56,7 +56,8 @@ func (k *heldKey) lost(l kv.Lock) End {
 	lost := func(how string) End { return End{Kind: LockLost, Reason: fmt.Errorf("%w: %s", ErrLockLost, how)} }
 	switch {
 	case stolen && l.Record.Session != k.session.id:
-		return End{Kind: Taken, Reason: cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)}
+		reason := cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)
+		return End{Kind: Taken, Reason: cause.TakenOver.Wrap(reason)}
 	case k.underWay != nil && l.Session == k.underWay.Handover.Session && !followedCrash(l.Record):
 		return *k.underWay
 	case l.Record.State == kv.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
@@ -69,6 +70,7 @@ func (k *heldKey) lost(l kv.Lock) End {
 		return lost("its key was overwritten")
 	case l.Session == "":
 		end := lost("its key has no session")
+		end.Reason = cause.NoSession.Wrap(end.Reason)
 		end.Outage = l.Record.Node != "" && k.process.recentOutage() // an expired session leaves the record in the key
 		return end
 	}

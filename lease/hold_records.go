@@ -57,8 +57,8 @@ func (r *records) handover(to kv.Candidate, reason error) kv.Record {
 	record := r.current.Next(kv.Record{
 		State: kv.RecordHandover, From: held.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
 		TTL: held.process.cfg.SessionTTL.String(), Version: held.process.cfg.Version, Nonce: newNonce(),
-		Reason: reason.Error(), Cause: string(cause.Of(reason)),
 	}, silent)
+	record.Explain(reason)
 	record.Contested, record.Keep = held.contender.stranger.recall(held.process.now()), r.current.Keep
 	return record
 }
@@ -97,11 +97,12 @@ func (r *records) final(reason error, left Result) kv.Record {
 	}
 	previous := r.previousOwners()
 	own := r.current.Next(r.current, previous)
-	own.At, own.Reason, own.Cause = wallClock(), reason.Error(), string(cause.Of(reason))
+	own.At = wallClock()
+	own.Explain(reason)
 	if left.Unclean {
 		previous = own.PreviousOwners()
 	}
-	final := own.Next(kv.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause}, previous)
+	final := own.Next(kv.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause, Fact: own.Fact}, previous)
 	switch {
 	case left.Contested != nil:
 		final.State, final.Contested = kv.RecordContested, held.encounter(*left.Contested, *own.At)

@@ -3,7 +3,6 @@ package lease
 import (
 	"context"
 
-	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -29,7 +28,7 @@ func (p *Process) Free(ctx context.Context, name string, index uint64, reason er
 	}
 	record := l.Record.Orphaned()
 	record.At, record.Unheard = wallClock(), v.Unheard(record.Node)
-	record.Reason, record.Cause = reason.Error(), string(cause.Of(reason))
+	record.Explain(reason)
 	ops := append(p.moveLock(name, index, l.Session, "", record), consul.HeldBy(p.keys.Member(p.Node()), own.id))
 	if _, err := p.commit(ctx, ops...); err != nil {
 		p.log.Debug("lock not freed", "vip", name, "error", err)

@@ -105,7 +105,8 @@ func TestAServiceLeavesAFreeLock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
-				failed := kv.Record{State: kv.RecordReleased, Node: "h1", Service: "shop", At: wallClock(), Reason: kv.ErrUnfit.Error()}
+				failed := kv.Record{State: kv.RecordReleased, Node: "h1", Service: "shop", At: wallClock()}
+				failed.Explain(kv.ErrUnfit)
 				b.consul.Put(lockKey, string(failed.Encode()), "")
 				lock := forShop()
 				lock.Unfit, lock.UnfitIneligible = kv.ErrUnfit, true

@@ -11,6 +11,8 @@ import (
 // resumeTime is the least time that a keeper gets to acquire its lock again after a severe outage.
 const resumeTime = 10 * time.Second
 
+var errKept = cause.Kept.Wrap(cause.Outage.Errorf("kept through an outage of Consul"))
+
 // resumes reports whether the lock l is free while this process serves its address. It then acquires the lock regardless of
 // ranking, pins and drains. Any other host would interrupt the traffic, and this one can hand the address over afterwards.
 func (w *waiter) resumes(l kv.Lock, lock *Lock) bool {
@@ -21,7 +23,8 @@ func (w *waiter) resumes(l kv.Lock, lock *Lock) bool {
 func (w *waiter) resume(ctx context.Context, v observed, s *session, l kv.Lock, lock *Lock) (*holdLoop, time.Duration) {
 	previous := w.assumedRecord(v.State, l)
 	if lock.Keeping != "" && previous.Keep == lock.Keeping {
-		previous.At, previous.Reason, previous.Cause = wallClock(), "kept through an outage of Consul", string(cause.Outage)
+		previous.At = wallClock()
+		previous.Explain(errKept)
 	}
 	return w.tryAcquire(ctx, s, l, w.newHold(v, s, previous, lock))
 }

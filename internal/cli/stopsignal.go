@@ -8,6 +8,8 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // untilStopSignal returns a context that ends with SIGTERM or SIGINT and names
@@ -25,7 +27,7 @@ func untilSignal(signals ...os.Signal) (ctx context.Context, stop func()) {
 	join := background(ctx, func(ctx context.Context) {
 		select {
 		case sig := <-caught:
-			cancel(fmt.Errorf("stopped by signal: %s", sig))
+			cancel(cause.Signal.Wrap(fmt.Errorf("stopped by signal: %s", sig)))
 		case <-ctx.Done():
 		}
 	})

@@ -8,7 +8,7 @@
 //   - [Keys] names the keys. [Record] and [Member] are the values of two of them.
 //   - [State] is an immutable snapshot of all keys at one index. It reuses the unchanged records
 //     of the one before; with 5,000 locks, parsing all of them costs fifty times as much.
-//   - A reason in a key is a sentence for people. What programs need of it is a field, such as a [Meaning].
+//   - A reason in a key is a sentence for people. What programs need of it is a field: a [Meaning], or a cause and a fact.
 //   - The ranking says which member should have a lock ([State.Position], [State.Successor]).
 //   - The decisions say which member may have it now ([State.Ineligible], [State.Transfer]).
 //   - The explanations tell people why ([State.Remarks], [State.Situation]).

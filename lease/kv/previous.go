@@ -101,15 +101,15 @@ func (r Record) Deleted(members []string) Record {
 func (r Record) Unserved() Record {
 	switch {
 	case r.TookFrom != "":
-		r.TookFrom, r.Reason, r.Cause = "", "", ""
+		r.TookFrom, r.Reason, r.Cause, r.Fact = "", "", "", ""
 		return r
 	case r.State != RecordHandover:
 		return r
 	case r.At != nil:
-		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason, Cause: r.Cause, Hops: r.Hops}, r.PreviousOwners())
+		return r.Next(Record{State: RecordReleased, Node: r.From, At: r.At, Reason: r.Reason, Cause: r.Cause, Fact: r.Fact, Hops: r.Hops}, r.PreviousOwners())
 	}
 	return r.Next(Record{
-		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason, Cause: r.Cause, Keep: r.Keep,
+		State: RecordHeld, Node: r.From, Owner: r.Owner, TTL: r.TTL, Version: r.Version, Reason: r.Reason, Cause: r.Cause, Fact: r.Fact, Keep: r.Keep,
 	}, r.PreviousOwners().Without(r.From))
 }
 

@@ -53,8 +53,9 @@ type Record struct {
 	// A RecordHeld that is left of an unfinished handover has only a Reason.
 	At     *time.Time `json:"at,omitempty"`
 	Reason string     `json:"reason,omitempty"`
-	// Cause is Reason for programs: one of the words in "consul-vip help history".
-	Cause string `json:"cause,omitempty"`
+	// Cause and Fact are Reason for programs. Cause is one of the words in "consul-vip help history".
+	Cause string     `json:"cause,omitempty"`
+	Fact  cause.Fact `json:"fact,omitempty"`
 	// Before are the owners before this one whose kernel may still have the address.
 	// An owner clears it after it has bound the address itself. An entry without a node is an unknown host.
 	Before []Before `json:"before,omitempty"`
@@ -91,7 +92,7 @@ type Record struct {
 	// Service is the service for which the lock is held, or was held last; empty: none.
 	Service string `json:"service,omitempty"`
 	// GivenBack is when a node found that Service had left it, and so that the free lock is no longer reserved. It says
-	// nothing about who may still have the address. A RecordReleased whose Reason is ErrServiceLeft needs none.
+	// nothing about who may still have the address. A RecordReleased whose Cause is cause.ServiceLeft needs none.
 	GivenBack *time.Time `json:"given_back,omitempty"`
 	// Moved, in a RecordHeld, tells how the lock came to its owner.
 	Moved *Moved `json:"moved,omitempty"`
@@ -100,10 +101,11 @@ type Record struct {
 // Moved tells how a lock came to its owner.
 type Moved struct {
 	// From is the node that had the lock before; empty: there was none, or its record does
-	// not tell. Reason is why that node has it no more, for people, and Cause is as in a Record.
-	From   string `json:"from,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	Cause  string `json:"cause,omitempty"`
+	// not tell. Reason is why that node has it no more, for people, and Cause and Fact are as in a Record.
+	From   string     `json:"from,omitempty"`
+	Reason string     `json:"reason,omitempty"`
+	Cause  string     `json:"cause,omitempty"`
+	Fact   cause.Fact `json:"fact,omitempty"`
 	// Took is how long the takeover took in milliseconds: from when the owner acquired the
 	// lock, or last heard the dead host from which it took it, until the address was bound.
 	// 0: unknown, because the record was not rewritten after the bind.
@@ -116,6 +118,11 @@ const (
 	reasonSilent  = "its host did not answer"
 )
 
+// Explain notes in the record why its owner gives the lock up.
+func (r *Record) Explain(reason error) {
+	r.Reason, r.Cause, r.Fact = reason.Error(), string(cause.Of(reason)), cause.FactOf(reason)
+}
+
 // crashed reports whether the record of a free lock gives no reason why its owner has left.
 // With TookFrom, Reason is why that owner got the lock.
 func (r Record) crashed() bool {
@@ -125,16 +132,16 @@ func (r Record) crashed() bool {
 // MovedFrom returns how a lock came to an owner that found this record, or nil if nothing is
 // known. tookFrom is the victim of a steal, or empty.
 func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
-	m := &Moved{From: r.Node, Reason: r.Reason, Cause: r.Cause, Took: float64(took.Microseconds()) / 1000}
+	m := &Moved{From: r.Node, Reason: r.Reason, Cause: r.Cause, Fact: r.Fact, Took: float64(took.Microseconds()) / 1000}
 	switch {
 	case r.State == RecordUnknown && tookFrom == "" && took == 0:
 		return nil
 	case tookFrom != "":
-		m.From, m.Reason, m.Cause = tookFrom, reasonSilent, string(cause.DeadHost)
+		m.From, m.Reason, m.Cause, m.Fact = tookFrom, reasonSilent, string(cause.DeadHost), ""
 	case r.State == RecordHandover:
 		m.From = r.From
 	case r.crashed():
-		m.Reason, m.Cause = reasonCrashed, string(cause.DeadProcess)
+		m.Reason, m.Cause, m.Fact = reasonCrashed, string(cause.DeadProcess), cause.Crashed
 	}
 	return m
 }
@@ -156,6 +163,7 @@ func ParseRecord(value []byte) Record {
 	if json.Unmarshal(printable.JSON(value), &r) != nil {
 		return Record{}
 	}
+	r.addStoredFacts()
 	switch r.State {
 	case RecordHeld, RecordHandover, RecordReleased:
 		return r
@@ -181,7 +189,7 @@ func (r Record) Encode() []byte {
 	if len(r.Before)+len(r.Silent) > 0 {
 		r.Before = []Before{{}}
 	}
-	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service, r.Cause = nil, nil, nil, nil, "", ""
+	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service, r.Cause, r.Fact = nil, nil, nil, nil, "", "", ""
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
 	b, _ = json.Marshal(r)
 	if len(b) <= maxRecord {

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // Operators' scripts and older agents read this JSON: names, values and the
@@ -47,8 +49,8 @@ func TestRecordAsJSON(t *testing.T) {
 			`{"state":"held","node":"h2","session":"s2","reason":"host-dead","before":[{"node":"h1","interface":"eth0","mac":"06:a4:92:26:13:30","alloc_id":"a","ttl":"30s"}],"took_from":"h1"}`,
 		},
 		"released": {
-			Record{State: RecordReleased, Node: "h1", At: &at, Reason: `stopped by signal: "terminated"`},
-			`{"state":"released","node":"h1","at":"2026-11-22T05:11:37Z","reason":"stopped by signal: \"terminated\""}`,
+			Record{State: RecordReleased, Node: "h1", At: &at, Reason: `stopped by signal: "terminated"`, Cause: "stop", Fact: cause.Signal},
+			`{"state":"released","node":"h1","at":"2026-11-22T05:11:37Z","reason":"stopped by signal: \"terminated\"","cause":"stop","fact":"signal"}`,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -177,7 +179,7 @@ func TestMovedFrom(t *testing.T) {
 		"released":             {Record{State: RecordReleased, Node: "h1", At: &now, Reason: "drained"}, "", &Moved{From: "h1", Reason: "drained"}},
 		"handed over":          {Record{State: RecordHandover, From: "h1", Node: "h2", Reason: "drained"}, "", &Moved{From: "h1", Reason: "drained"}},
 		"by an older instance": {Record{State: RecordHandover, From: "h1", Node: "h2"}, "", &Moved{From: "h1"}},
-		"crashed":              {Record{State: RecordHeld, Node: "h1"}, "", &Moved{From: "h1", Reason: "stopped without releasing it", Cause: "dead-process"}},
+		"crashed":              {Record{State: RecordHeld, Node: "h1"}, "", &Moved{From: "h1", Reason: "stopped without releasing it", Cause: "dead-process", Fact: cause.Crashed}},
 		"given up":             {Record{State: RecordHeld, Node: "h1", At: &now, Reason: "address conflict"}, "", &Moved{From: "h1", Reason: "address conflict"}},
 		"taken":                {Record{State: RecordHeld, Node: "h1"}, "h1", &Moved{From: "h1", Reason: "its host did not answer", Cause: "dead-host"}},
 	} {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
 // The sentences are as 0.15.0 writes them.
@@ -32,4 +34,33 @@ func TestMemberKeyWithoutMeanings(t *testing.T) {
 		require.True(t, ok)
 		assert.Empty(t, m.Meanings, "the sentence of a key with meanings is only shown: %s", reason)
 	}
+}
+
+func TestRecordWithoutFacts(t *testing.T) {
+	for reason, want := range map[string]cause.Fact{
+		"pinned to that node":                                        cause.Pinned,
+		"transferred to h2: this node is drained":                    cause.Drained,
+		"stopped by signal: interrupt, from Nomad: alloc is stopped": cause.Signal,
+		"that node serves the address":                               cause.Served,
+		"taken over by h2: this host did not answer on the wire":     cause.TakenOver,
+		"session lost: no such session in Consul":                    cause.NoSession,
+		"lock lost: its key has no session":                          cause.NoSession,
+		"stopped without releasing it":                               cause.Crashed,
+		"kept through an outage of Consul":                           cause.Kept,
+		"h2 cannot take it: this node is drained":                    "",
+		"released: pinned to nobody":                                 "",
+	} {
+		r := ParseRecord(fmt.Appendf(nil, `{"state":"released","reason":%q,"moved":{"reason":%[1]q}}`, reason))
+		assert.Equal(t, []cause.Fact{want, want}, []cause.Fact{r.Fact, r.Moved.Fact}, reason)
+	}
+	assert.Equal(t, cause.Served, ParseRecord([]byte(`{"state":"released","reason":"pinned to that node","fact":"served"}`)).Fact, "the field counts")
+}
+
+func TestRecordWithoutACause(t *testing.T) {
+	stored := func(reason string) Record {
+		return ParseRecord(fmt.Appendf(nil, `{"state":"released","service":"web","reason":%q}`, reason))
+	}
+	assert.Empty(t, stored("its service has left this node").LastService())
+	assert.Equal(t, "web", stored("stopped").LastService())
+	assert.EqualValues(t, cause.FailedCheck, stored("the service is not fit").Cause)
 }

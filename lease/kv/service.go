@@ -56,7 +56,7 @@ func (s *State) Service(name string) (service string) {
 
 // LastService returns the service for which a lock was held last, unless that has left.
 func (r Record) LastService() string {
-	if r.GivenBack != nil || (r.State == RecordReleased && r.Reason == ErrServiceLeft.Error()) {
+	if r.GivenBack != nil || (r.State == RecordReleased && cause.Cause(r.Cause) == cause.ServiceLeft) {
 		return ""
 	}
 	return r.Service

@@ -72,7 +72,7 @@ func (ls *lapses) note(b *batch, now time.Time) (added bool, next time.Duration)
 		if wait := longestMove - now.Sub(l.since); wait > 0 {
 			return added, wait
 		}
-		like := likeness{kind: lapsed, cause: cause.Unknown, detail: detailLapsed, unlocked: l.unlocked}
+		like := likeness{kind: lapsed, why: because(cause.Unknown, detailLapsed), unlocked: l.unlocked}
 		if l.late {
 			like.detail = detailLapsedBefore
 		}

@@ -230,6 +230,6 @@ func TestAnAddressThatFlapsPushesOutNoOther(t *testing.T) {
 // One failed request is enough to make a keeper of an owner whose session is destroyed.
 func TestAKeeperBlamesNoOutageThatItHasNotSeen(t *testing.T) {
 	r := NewRecorder(nil, "p", "", alone{}, hclog.NewNullLogger())
-	r.Left(Departure{Addr: netip.MustParseAddr("10.0.0.1"), Reason: cause.Outage.Errorf(ReasonLockMoved)})
+	r.Left(Departure{Addr: netip.MustParseAddr("10.0.0.1"), Reason: cause.InferredOutage.Wrap(cause.Outage.Errorf("the lock has moved on"))})
 	assert.Equal(t, cause.Unknown, r.batch.finish()[0].Cause)
 }
