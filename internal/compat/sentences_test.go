@@ -49,6 +49,7 @@ func TestExportedSentences(t *testing.T) {
 func TestSentencesOfMembers(t *testing.T) {
 	for _, reason := range []error{
 		peer.StrangerError(net.HardwareAddr{2, 0, 0, 0, 0, 0x66}),
+		peer.OtherProgramError("lo"),
 		discovery.Grant{Health: discovery.Unhealthy}.Unfit(),
 		discovery.Grant{Health: discovery.Unhealthy, Detail: `check "up" is critical`}.Unfit(),
 		discovery.Grant{Health: discovery.Unchecked, Detail: `check "up" has not run yet`}.Unfit(),

@@ -14,6 +14,12 @@ func StrangerError(mac net.HardwareAddr) error {
 	return kv.Meaning{Kind: kv.Stranger, MAC: mac.String()}.Wrap(fmt.Errorf("another machine answers for the address, with the MAC %s", mac))
 }
 
+// OtherProgramError is what a member reports while another program has bound an address to an interface of its host. It does not
+// name the address, so that thousands of them share one reason and one meaning in the member's key.
+func OtherProgramError(ifname string) error {
+	return kv.Meaning{Kind: kv.OtherProgram, Interface: ifname}.Wrap(fmt.Errorf("the address is already bound to %s by another program", ifname))
+}
+
 // HasOtherProgram reports whether a member's key says that another program has bound an address on its host. s may be nil.
 func HasOtherProgram(s *kv.State, vip, node string) bool {
 	return s != nil && s.IneligibleMeans(vip, node).Kind == kv.OtherProgram

@@ -12,6 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -125,9 +126,9 @@ func TestForeignAddress(t *testing.T) {
 		assert.Equal(t, foreign, o.how)
 		require.NoError(t, f.vip.exit(lease.End{Kind: lease.SteppedDown, Reason: o.err}, o), "the process goes on")
 		assert.True(t, o.left().Unclean)
-		require.ErrorIs(t, f.contender.last().Ineligible, netif.ErrForeign)
+		require.Equal(t, kv.OtherProgram, kv.MeaningOf(f.contender.last().Ineligible).Kind)
 		f.vip.OnRemoved(99)
-		require.ErrorIs(t, f.contender.last().Ineligible, netif.ErrForeign, "it is still there")
+		require.Equal(t, kv.OtherProgram, kv.MeaningOf(f.contender.last().Ineligible).Kind, "it is still there")
 		f.foreignErr = nil
 		f.vip.OnRemoved(99)
 		require.NoError(t, f.contender.last().Ineligible)
