@@ -29,7 +29,6 @@ func main() {
 	flag.Var(&o.world, "world", "how Consul runs: \"clients\" on the hosts, its servers elsewhere and on a network of their own,\nor \"servers\" on the hosts and one network")
 	flag.Uint64Var(&o.seed, "seed", shortSeed(), "the faults depend on this `number`")
 	flag.IntVar(&o.faults, "faults", 200, "how many faults")
-	flag.DurationVar(&o.limit, "for", 0, "begin no fault after this `time` (default: no limit)")
 	flag.StringVar(&o.dir, "out", ".", "`directory` for the files of violations")
 	flag.IntVar(&o.maxARPRate, "max-arp-rate", 0, "set max_arp_rate to this `number`, and let the switch shut down a port that exceeds it")
 	flag.BoolVar(&o.keep, "keep", false, "set on_outage = \"keep\" for most addresses, and add long outages of Consul")

@@ -20,7 +20,7 @@ const patroniEnv = "INTEGRATION_PATRONI"
 func needsLongPatroni(t *testing.T) {
 	t.Helper()
 	if os.Getenv(patroniEnv) == "" {
-		t.Skipf("takes up to two minutes: set %s=1, as make soak does", patroniEnv)
+		t.Skipf("takes up to two minutes: set %s=1, as make soak-lab does", patroniEnv)
 	}
 }
 

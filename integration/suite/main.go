@@ -57,7 +57,7 @@ func main() {
 		code = lab.ExitFailed
 	}
 	if s.scope == core {
-		fmt.Println("make ci runs what must pass before a merge, and make test-all runs all tests.")
+		fmt.Println("make ci runs what must pass before a merge, and make test-rest runs the other tests.")
 	}
 	os.Exit(code)
 }

@@ -81,7 +81,7 @@ func (s *suite) unit(ctx context.Context) {
 const simulation = module + "integration/simulation"
 
 // simulation runs the scripted tests in virtual time. With Go's own scheduler instead of the overlay, they could meet a
-// rare violation by chance. The soak runs them that way.
+// rare violation by chance.
 func (s *suite) simulation(ctx context.Context) {
 	defer s.report.phase("simulation" + inBackground)()
 	s.test("simulation", whenIdle(goTest(ctx, "-overlay", "bin/replay/overlay.json", "-cpu=1", s.scope.scripts(), simulation)))
