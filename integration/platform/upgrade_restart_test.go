@@ -11,7 +11,7 @@ import (
 )
 
 // TestUpgradeMovesNothing replaces the last release by planned restarts, as the packages and the jobs do, and then goes back.
-// The file sets no timings, so those of the hosts differ meanwhile.
+// Meanwhile doctor finds the same settings in both versions.
 func TestUpgradeMovesNothing(t *testing.T) {
 	t.Parallel()
 	old := scene.ReleasedBinary(t, releases.Last().Commit)
@@ -50,10 +50,9 @@ func upgradeMovesNothing(t *testing.T, old, line string) {
 	}
 
 	replace(h2, s.ConsulVIP)
-	s.Contains(s.CLI.Found(s.CLI.Doctor(h2), "settings", "problem").Found, "host_check.misses")
+	s.CLI.Found(s.CLI.Doctor(h2), "settings", "ok")
 	replace(h1, s.ConsulVIP)
 	replace(h3, s.ConsulVIP)
-	s.CLI.Found(s.CLI.Doctor(h2), "settings", "ok")
 
 	for _, h := range s.Servers {
 		replace(h, old)

@@ -80,12 +80,10 @@ func (s *Scene) Replace(old *lab.Process, signal syscall.Signal, start func() *l
 	return next
 }
 
-// handoverWaits are the warnings of each side of a handover, in all releases, and how long it has waited before.
+// handoverWaits are the warnings of each side of a handover, and how long it has waited before.
 var handoverWaits = map[string]time.Duration{
 	"no ready from the successor":        500 * time.Millisecond,
-	"did not call for the address":       500 * time.Millisecond,
 	"no release from the previous owner": 150 * time.Millisecond,
-	"did not say that it let go":         150 * time.Millisecond,
 }
 
 // HandoversInTime requires that both frames of every handover so far have arrived in time.

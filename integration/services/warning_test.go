@@ -3,7 +3,6 @@ package services
 // Warnings of Consul's checks, and hosts with several instances of a service.
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,10 +18,8 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
+	"github.com/consul-vip/consul-vip/internal/testkit/releases"
 )
-
-// beforeWarnings is 0.14.0, the last release to which a warning is the same as a check that passes.
-const beforeWarnings = "cce6d65"
 
 // configureConsul changes a setting in the file of a host's Consul agent, which has yet to read it.
 func configureConsul(s *scene.Scene, h *lab.Host, key string, value any) {
@@ -121,52 +118,49 @@ func scriptExitsWithOne(s site, start func(*scene.Scene, *lab.Host) *lab.Process
 	s.TakenOver(h2)
 }
 
-// TestWarningsOfAGroup has a preferred host whose service has a warning, beside a host of this version or of one that knows none.
+// TestWarningsOfAGroup has a preferred host whose service has a warning, beside a host of this version or of the last release.
 func TestWarningsOfAGroup(t *testing.T) {
-	for name, commit := range map[string]string{"this version": "", "0.14.0": beforeWarnings} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var old string
-			if commit != "" {
-				old = scene.ReleasedBinary(t, commit)
-			}
-			s := scene.NewOf(t, scene.EveryAddress, scene.IPv4.Next(), scene.IPv4.Next())
-			h1, h2 := s.Servers[0], s.Servers[1]
-			for i, binary := range []string{s.ConsulVIP, cmp.Or(old, s.ConsulVIP)} {
-				h := s.Servers[i]
-				check := fmt.Sprintf("check \"web\" {\nservice = %q\n}\n", s.Services.Register(h, "web", api.HealthPassing))
-				lines := fmt.Sprintf("%s\npriority = %d\npreempt = true\nwhen_none_fit = \"release\"", scene.RequireWeb, 100+i)
-				hcl := s.Head(scene.Config{}) + check + scene.GroupBlock("web", lines, s.VIPs...)
-				s.StartAs(h, lab.Command{Args: []string{binary, "agent", "-config=" + s.Configure(h, hcl)}})
-				for _, vip := range s.VIPs {
-					s.Await(s.Store.MemberWith(h, vip, 100+i))
-				}
-				s.Await(s.Addresses.AllOn(h1, s.VIPs...))
-			}
+	t.Run("this version", func(t *testing.T) { warningsOfAGroup(t, scene.Binary()) })
+	t.Run("last release", func(t *testing.T) { warningsOfAGroup(t, scene.ReleasedBinary(t, releases.Last().Commit)) })
+}
 
-			report(s, h1, api.HealthWarning)
-			staysOn(s, h2, config.DefaultPreemptDelay)
-			report(s, h2, api.HealthWarning)
-			staysOn(s, h2, config.DefaultPreemptDelay)
-			report(s, h2, api.HealthPassing)
-			s.Await(s.Store.MemberWith(h2, s.VIP, 101))
-
-			s.Contains(s.CLI.Fail(h1, "release", "web").Stderr, "would return at once")
-			s.Contains(s.CLI.Fail(h1, "move", "web", "-to="+h1.Name).Stderr, "has a warning")
-			s.CLI.Succeed(h1, "move", "web", "-to="+h1.Name, "-pin")
-			staysOn(s, h1, config.DefaultPreemptDelay)
-			s.CLI.Succeed(h1, "unpin", "web")
-			s.Await(s.Addresses.AllOn(h2, s.VIPs...))
-
-			s.CLI.Succeed(h2, "drain", "-node="+h2.Name)
-			staysOn(s, h1, config.DefaultPreemptDelay)
-			s.CLI.Succeed(h2, "undrain", "-node="+h2.Name)
-			s.Await(s.Addresses.AllOn(h2, s.VIPs...))
-
-			report(s, h1, api.HealthPassing)
-			s.Await(s.Addresses.AllOn(h1, s.VIPs...))
-		})
+func warningsOfAGroup(t *testing.T, other string) {
+	t.Parallel()
+	s := scene.NewOf(t, scene.EveryAddress, scene.IPv4.Next(), scene.IPv4.Next())
+	h1, h2 := s.Servers[0], s.Servers[1]
+	for i, binary := range []string{s.ConsulVIP, other} {
+		h := s.Servers[i]
+		check := fmt.Sprintf("check \"web\" {\nservice = %q\n}\n", s.Services.Register(h, "web", api.HealthPassing))
+		lines := fmt.Sprintf("%s\npriority = %d\npreempt = true\nwhen_none_fit = \"release\"", scene.RequireWeb, 100+i)
+		hcl := s.Head(scene.Config{}) + check + scene.GroupBlock("web", lines, s.VIPs...)
+		s.StartAs(h, lab.Command{Args: []string{binary, "agent", "-config=" + s.Configure(h, hcl)}})
+		for _, vip := range s.VIPs {
+			s.Await(s.Store.MemberWith(h, vip, 100+i))
+		}
+		s.Await(s.Addresses.AllOn(h1, s.VIPs...))
 	}
+
+	report(s, h1, api.HealthWarning)
+	staysOn(s, h2, config.DefaultPreemptDelay)
+	report(s, h2, api.HealthWarning)
+	staysOn(s, h2, config.DefaultPreemptDelay)
+	report(s, h2, api.HealthPassing)
+	s.Await(s.Store.MemberWith(h2, s.VIP, 101))
+
+	s.Contains(s.CLI.Fail(h1, "release", "web").Stderr, "would return at once")
+	s.Contains(s.CLI.Fail(h1, "move", "web", "-to="+h1.Name).Stderr, "has a warning")
+	s.CLI.Succeed(h1, "move", "web", "-to="+h1.Name, "-pin")
+	staysOn(s, h1, config.DefaultPreemptDelay)
+	s.CLI.Succeed(h1, "unpin", "web")
+	s.Await(s.Addresses.AllOn(h2, s.VIPs...))
+
+	s.CLI.Succeed(h2, "drain", "-node="+h2.Name)
+	staysOn(s, h1, config.DefaultPreemptDelay)
+	s.CLI.Succeed(h2, "undrain", "-node="+h2.Name)
+	s.Await(s.Addresses.AllOn(h2, s.VIPs...))
+
+	report(s, h1, api.HealthPassing)
+	s.Await(s.Addresses.AllOn(h1, s.VIPs...))
 }
 
 // TestWarningsWithoutConsul ends Consul's servers. A warning that the keys had before still orders the line. A new one moves nothing
