@@ -104,8 +104,8 @@ check "traefik" {
   # What to check, one of:
   #   http       a URL to get; a status of 2xx is fit; redirects are not followed
   #   tcp        a host and a port to connect to
-  #   command    a program and its arguments, without a shell; exit code 0 is fit, the
-  #              first line of its output is the reason for a failure; it is killed with
+  #   command    a program and its arguments, without a shell; exit code 0 is fit; the
+  #              agent's log and doctor show the output of a failure; it is killed with
   #              its children at the timeout
   #   service    the health of a service that is registered with this host's Consul
   #              agent, as all its checks there say; rise and fall are then 1 by default
@@ -184,8 +184,9 @@ vip "10.77.0.100" {
   bind = true
 
   # The interface to bind the address to. Unset: the one whose subnet contains the
-  # address. If several do, or none, this host cannot take the address, and the agent
-  # does not start unless another address has an interface.
+  # address. If several do, the agent chooses one and warns. Without an interface, this
+  # host cannot take the address. The agent then starts only if another address has an
+  # interface, if there is a pool, or in a shipped Nomad job outside the address's subnet.
   interface = null
 
   # The preference of this host, 0 to 1000; the lowest number goes first. Hosts of
