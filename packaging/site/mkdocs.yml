@@ -49,12 +49,9 @@ nav:
       - Protocol: internals/protocol.md
       - Failover without Consul: internals/failover.md
       - Longest times without an owner: internals/bounds.md
-      - Faults that last: internals/lasting-faults.md
-      - Rare cases: internals/rare-cases.md
-      - Rare cases in the network: internals/rare-network.md
-      - Rare cases in Consul: internals/rare-consul.md
-      - Rare cases of placement: internals/rare-placement.md
-      - Rare cases of stops and restarts: internals/rare-restarts.md
+      - Rare cases of two owners: internals/rare-two-owners.md
+      - Rare cases of no owner: internals/rare-no-owner.md
+      - Rare cases of moves: internals/rare-moves.md
       - Formats: internals/formats.md
       - Testing: internals/testing.md
       - Benchmark method: internals/benchmark-method.md
