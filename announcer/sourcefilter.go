@@ -181,7 +181,7 @@ func (ns *neighbors) requestAtLeisure(ctx context.Context, n *neighbor) (*neighb
 // filterTest encodes a probe for the own address of a host that has answered.
 //
 // The probe must stay unicast: dhcpcd takes a broadcast one for a conflict, and drops its address. systemd-networkd can do so even
-// for this one; see docs/internals/rare-cases.md#a-host-loses-its-own-address.
+// for this one; see docs/internals/rare-moves.md#a-host-loses-its-own-address.
 func (ns *neighbors) filterTest(n *neighbor) encoder {
 	return func(own net.HardwareAddr) frame.Frame {
 		h := n.host

@@ -27,17 +27,17 @@ var excuses = []*excuse{
 	{
 		name:   framesLost,
 		when:   "the segment loses over a quarter of all frames, or over a tenth where pings are dropped, or did 2 s ago",
-		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-cases.md#lost-answers",
+		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-two-owners.md#lost-answers",
 	},
 	{
 		name:   stallWithoutWitness,
 		when:   "the switch passes no ARP, and there is no gateway",
-		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-cases.md#no-witness",
+		covers: "all", bound: untilDeadline, manual: "docs/internals/rare-two-owners.md#no-witness",
 	},
 	{
 		name:   startedInStall,
 		when:   "a process starts while the switch stalls, so no witness has ever answered it",
-		covers: "those of that host", bound: untilDeadline, manual: "docs/internals/rare-cases.md#no-witness",
+		covers: "those of that host", bound: untilDeadline, manual: "docs/internals/rare-two-owners.md#no-witness",
 	},
 	{
 		name:   takenWhileAway,
@@ -47,17 +47,17 @@ var excuses = []*excuse{
 	{
 		name:   stoodStill,
 		when:   "a machine has just woken from a suspend, a pause or a stall",
-		covers: "those of that host", bound: bound{lasts: afterStandstill}, manual: "docs/internals/rare-cases.md#a-suspended-machine-wakes",
+		covers: "those of that host", bound: bound{lasts: afterStandstill}, manual: "docs/internals/rare-two-owners.md#a-suspended-machine-wakes",
 	},
 	{
 		name:   lateRequest,
 		when:   "a kernel carries out a request late; two more requests to it come on top of the bound",
-		covers: "those of that host", bound: bound{lasts: undoTime}, manual: "docs/internals/rare-cases.md#a-late-kernel",
+		covers: "those of that host", bound: bound{lasts: undoTime}, manual: "docs/internals/rare-two-owners.md#a-late-kernel",
 	},
 	{
 		name:   removedInShortPause,
 		when:   "another program removes an address in a pause that is too short to notice",
-		covers: "that address on that host", bound: bound{lasts: undoTime}, manual: "docs/internals/rare-cases.md#a-pause-with-an-unlock-and-a-removal",
+		covers: "that address on that host", bound: bound{lasts: undoTime}, manual: "docs/internals/rare-two-owners.md#a-pause-with-an-unlock-and-a-removal",
 	},
 	{
 		name:   boundByOther,
@@ -72,14 +72,14 @@ var excuses = []*excuse{
 	{
 		name:   unknownMember,
 		when:   "the switch drops probes, and a host binds whose keys, saved or from Consul, have never named the other owner",
-		covers: "that address, with failover, or with keep and an erased record", bound: untilDeadline, manual: "docs/internals/rare-cases.md#members-that-do-not-know-each-other",
+		covers: "that address, with failover, or with keep and an erased record", bound: untilDeadline, manual: "docs/internals/rare-two-owners.md#members-that-do-not-know-each-other",
 	},
 	// Only a ping would find that stand-in. A proof for every member would send one, but it would delay some boots without Consul,
 	// by half a second if a member is on another segment.
 	{
 		name:   unheardStandIn,
 		when:   "a stand-in's process is dead, its ARP answers are dropped, and a host binds that has started or reloaded since it stood in",
-		covers: "that address, with failover; dead_man comes on top of the bound", bound: bound{lasts: latestRemoval}, manual: "docs/internals/rare-cases.md#an-unheard-stand-in",
+		covers: "that address, with failover; dead_man comes on top of the bound", bound: bound{lasts: latestRemoval}, manual: "docs/internals/rare-two-owners.md#an-unheard-stand-in",
 	},
 	{
 		name:   keepersApart,
@@ -97,12 +97,12 @@ var excuses = []*excuse{
 	{
 		name:   muteVictim,
 		when:   "a host answers neither for its own address nor for one whose lock it holds",
-		covers: "those of that host", bound: whileItLasts, manual: "docs/internals/rare-cases.md#a-host-without-an-address-of-its-own",
+		covers: "those of that host", bound: whileItLasts, manual: "docs/internals/rare-two-owners.md#a-host-without-an-address-of-its-own",
 	},
 	{
 		name:   hinderedStop,
 		when:   "a process that stops was paused, or its kernel was slow",
-		covers: "none", bound: whileItLasts, manual: "docs/internals/rare-cases.md#a-late-kernel",
+		covers: "none", bound: whileItLasts, manual: "docs/internals/rare-two-owners.md#a-late-kernel",
 	},
 
 	// Availability: an address is down, or moves, during a fault.
@@ -114,12 +114,12 @@ var excuses = []*excuse{
 	{
 		name: "erratic Consul", during: []string{"requests lost or late", "list filtered", "snapshot restored"},
 		when:   "Consul loses requests, hides keys, or goes back to a snapshot",
-		covers: "those of the hosts concerned, and those on their way", bound: anyMoves, manual: "docs/internals/rare-cases.md#no-owner",
+		covers: "those of the hosts concerned, and those on their way", bound: anyMoves, manual: "docs/internals/rare-no-owner.md#no-owner",
 	},
 	{
 		name: "failing kernel", during: []string{"slow kernel", "kernel held up", "frames refused"},
 		when:   "a kernel is slow, carries out no requests, or refuses frames",
-		covers: "those of that host, and those on their way", bound: anyMoves, manual: "docs/internals/rare-cases.md#no-owner",
+		covers: "those of that host, and those on their way", bound: anyMoves, manual: "docs/internals/rare-no-owner.md#no-owner",
 	},
 	{
 		name: "foreign address", during: []string{"foreign address"},
@@ -169,7 +169,7 @@ var excuses = []*excuse{
 	{
 		name: "last member", down: situation.lastMemberLacksWitness,
 		when:   "the gateway is dead, and one member is left",
-		covers: "those whose record was erased", bound: whileItLasts, manual: "docs/internals/rare-cases.md#no-owner",
+		covers: "those whose record was erased", bound: whileItLasts, manual: "docs/internals/rare-no-owner.md#no-owner",
 	},
 	{
 		name: "unnoticed dead end", down: situation.deadEndUnnoticed,
@@ -359,7 +359,7 @@ var excuses = []*excuse{
 	},
 }
 
-// These known limits have no row of their own, and no remedy. Those with a remedy are in docs/internals/rare-cases.md.
+// These known limits have no row of their own, and no remedy. Those with a remedy are among the manual's rare cases.
 // Compare a new violation with both first.
 //
 // Late takeovers, beyond the circumstances in availability.Settings:
@@ -397,11 +397,11 @@ var (
 // The places in the manual that several rows have.
 const (
 	noBounds      = "docs/internals/bounds.md#when-the-bounds-do-not-apply"
-	lateTakeovers = "docs/internals/rare-cases.md#late-takeovers"
-	needlessMoves = "docs/internals/rare-cases.md#needless-moves"
+	lateTakeovers = "docs/internals/rare-no-owner.md#late-takeovers"
+	needlessMoves = "docs/internals/rare-moves.md#needless-moves"
 	warningRules  = "docs/reference/placement.md#warnings"
 	hookEvents    = "docs/reference/hooks.md#events"
-	gapsInHistory = "docs/internals/rare-cases.md#gaps-in-the-history"
+	gapsInHistory = "docs/internals/rare-moves.md#gaps-in-the-history"
 )
 
 // The rows that a fault or a check names.

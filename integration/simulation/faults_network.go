@@ -50,7 +50,7 @@ func linkFlaps(c *cluster, f fault) func() {
 	return nil
 }
 
-// bearableLoss returns the share of lost frames up to which there is one owner: see docs/internals/rare-cases.md#lost-answers.
+// bearableLoss returns the share of lost frames up to which there is one owner: see docs/internals/rare-two-owners.md#lost-answers.
 // Call it with the network's mutex held.
 func (c *cluster) bearableLoss() float64 {
 	if c.net.filtersPings() {

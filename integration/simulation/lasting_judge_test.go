@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The promises of docs/internals/lasting-faults.md. The judge has no excuses: to allow more, narrow the manual.
+// The promises of docs/internals/rare-moves.md#faults-that-last. The judge has no excuses: to allow more, narrow the manual.
 const (
 	promisedRest   = "An address comes to rest within a minute of the last fault, and moves three times at most until then."
 	promisedOne    = "It then has one owner at most."
@@ -88,7 +88,7 @@ func (a aftermath) hasConsul(h role) bool {
 }
 
 func TestPromisesAreInTheManual(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs/internals/lasting-faults.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/internals/rare-moves.md"))
 	require.NoError(t, err)
 	text := strings.Join(strings.Fields(string(page)), " ")
 	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedPasses, promisedKept, promisedLock, notPromised} {

@@ -33,9 +33,10 @@ func releaseHelp() string {
   To use the address yourself, under another program's lock:
 
     consul-vip release -hold 10.77.0.100
-    consul lock consul-vip/10.77.0.100 COMMAND
+    (trap '' HUP; consul lock consul-vip/10.77.0.100 COMMAND)
     consul-vip unpin 10.77.0.100
 
+  The trap keeps "consul lock" running if the terminal closes.
   Run the last command even if "consul lock" fails, or the address stays down.
   A "consul lock" that is already waiting gets the lock as soon as it is free.
 
