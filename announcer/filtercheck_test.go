@@ -12,7 +12,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer/internal/frame"
 )
 
-var trialOfPeer = FilterCheck{Addr: vip, Owner: peerHost, Source: source, Pause: 500 * time.Millisecond}
+var checkOfPeer = FilterCheck{Addr: vip, Owner: peerHost, Source: source, Pause: 500 * time.Millisecond}
 
 // drop makes the switch drop some of the frames that the socket sends.
 func (f *fakeSocket) drop(drops func(sentFrame) bool) {
@@ -34,10 +34,10 @@ func TestTryProbes(t *testing.T) {
 		want   FilterResults
 		frames int
 	}{
-		"healthy":    {func(sentFrame) bool { return false }, nil, FilterResults{FilterOpen, FilterOpen}, 2 * trialAnswers},
-		"broadcasts": {isBroadcast, nil, FilterResults{FilterOpen, FilterDropped}, trialAnswers + trialMisses},
-		"unicasts":   {func(f sentFrame) bool { return !isBroadcast(f) }, nil, FilterResults{FilterDropped, FilterOpen}, trialAnswers + trialMisses},
-		"both":       {func(sentFrame) bool { return true }, nil, FilterResults{FilterDropped, FilterDropped}, 2 * trialMisses},
+		"healthy":    {func(sentFrame) bool { return false }, nil, FilterResults{FilterOpen, FilterOpen}, 2 * filterCheckAnswers},
+		"broadcasts": {isBroadcast, nil, FilterResults{FilterOpen, FilterDropped}, filterCheckAnswers + filterCheckMisses},
+		"unicasts":   {func(f sentFrame) bool { return !isBroadcast(f) }, nil, FilterResults{FilterDropped, FilterOpen}, filterCheckAnswers + filterCheckMisses},
+		"both":       {func(sentFrame) bool { return true }, nil, FilterResults{FilterDropped, FilterDropped}, 2 * filterCheckMisses},
 		"and pings":  {func(sentFrame) bool { return true }, dropVIP, FilterResults{}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestTryProbes(t *testing.T) {
 				s.peer.set(vip, true)
 				s.sock.drop(test.drops)
 				s.pings.filter(s.peer, test.pings)
-				got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
+				got, err := s.wire.TryProbes(t.Context(), checkOfPeer)
 				require.NoError(t, err)
 				require.Equal(t, test.want, got)
 				require.Len(t, s.sock.frames(), test.frames)
@@ -62,13 +62,13 @@ func TestTryProbesCountsOnlyAnswers(t *testing.T) {
 			go s.sock.announce(vip, peerMAC)
 			return true
 		})
-		got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
+		got, err := s.wire.TryProbes(t.Context(), checkOfPeer)
 		require.NoError(t, err)
 		require.Equal(t, FilterResults{FilterDropped, FilterDropped}, got)
 	})
 }
 
-// The answer to another process's probe looks like one to the trial's.
+// The answer to another process's probe looks like one to the filter check's.
 func TestTryProbesIgnoresSingleAnswers(t *testing.T) {
 	inPingScene(t, func(t *testing.T, s pingScene) {
 		s.peer.set(vip, true)
@@ -77,18 +77,18 @@ func TestTryProbesIgnoresSingleAnswers(t *testing.T) {
 			sent++
 			return sent%5 != 0
 		})
-		got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
+		got, err := s.wire.TryProbes(t.Context(), checkOfPeer)
 		require.NoError(t, err)
 		require.Equal(t, FilterResults{FilterDropped, FilterDropped}, got)
 	})
 }
 
 func TestTryProbesOfAnOwnerThatLeaves(t *testing.T) {
-	for after := time.Millisecond; after < time.Second; after += trialWindow {
+	for after := time.Millisecond; after < time.Second; after += filterCheckWindow {
 		inPingScene(t, func(t *testing.T, s pingScene) {
 			s.peer.set(vip, true)
 			defer time.AfterFunc(after, func() { s.peer.set(vip, false) }).Stop()
-			got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
+			got, err := s.wire.TryProbes(t.Context(), checkOfPeer)
 			require.NoError(t, err)
 			require.NotContains(t, []FilterResult{got.Unicast, got.Broadcast}, FilterDropped, "it left after %s", after)
 		})
@@ -103,7 +103,7 @@ func TestTryProbesUnderLoss(t *testing.T) {
 			random := rand.New(rand.NewPCG(3, 4))
 			s.pings.filter(s.peer, func(netip.Addr, bool) bool { return min(random.Float64(), random.Float64()) >= loss })
 			for range 200 {
-				got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
+				got, err := s.wire.TryProbes(t.Context(), checkOfPeer)
 				require.NoError(t, err)
 				require.NotContains(t, []FilterResult{got.Unicast, got.Broadcast}, FilterDropped, "with a loss of %v", loss)
 			}
@@ -115,7 +115,7 @@ func TestTryProbesSparesTheBudget(t *testing.T) {
 	inCappedScene(t, threeHosts, func(t *testing.T, s pingScene) {
 		s.peer.set(vip, true)
 		s.sock.drop(func(sentFrame) bool { return true })
-		got, err := s.wire.TryProbes(t.Context(), trialOfPeer)
+		got, err := s.wire.TryProbes(t.Context(), checkOfPeer)
 		require.NoError(t, err)
 		require.Equal(t, FilterResults{FilterDropped, FilterDropped}, got)
 		frames := s.sock.frames()
@@ -153,7 +153,7 @@ func TestTryAddress(t *testing.T) {
 				if test.claimed {
 					time.AfterFunc(time.Millisecond, func() { s.sock.announce(vip, thirdMAC) })
 				}
-				got, err := s.wire.TryAddress(t.Context(), trialOfPeer)
+				got, err := s.wire.TryAddress(t.Context(), checkOfPeer)
 				require.NoError(t, err)
 				require.Equal(t, test.want, got)
 				require.Len(t, s.sock.frames(), test.frames)

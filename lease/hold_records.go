@@ -88,9 +88,9 @@ func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.R
 }
 
 // final is the record with which the lock is released.
-func (r *records) final(reason error, left Result) kv.Record {
+func (r *records) final(reason error, result Result) kv.Record {
 	held := r.held
-	if left.clean() && !held.isBound() && held.Previous.State != kv.RecordUnknown {
+	if result.clean() && !held.isBound() && held.Previous.State != kv.RecordUnknown {
 		unserved := held.Previous.Unserved()
 		unserved.Unheard = r.current.Unheard // after a steal, no lock must be transferred to the dead host
 		return unserved
@@ -99,14 +99,14 @@ func (r *records) final(reason error, left Result) kv.Record {
 	own := r.current.Next(r.current, previous)
 	own.At = wallClock()
 	own.Explain(reason)
-	if left.Unclean {
+	if result.Unclean {
 		previous = own.PreviousOwners()
 	}
 	final := own.Next(kv.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause, Fact: own.Fact}, previous)
 	switch {
-	case left.Contested != nil:
-		final.State, final.Contested = kv.RecordContested, held.encounter(*left.Contested, *own.At)
-	case !held.isBound() || left.Unclean:
+	case result.Contested != nil:
+		final.State, final.Contested = kv.RecordContested, held.encounter(*result.Contested, *own.At)
+	case !held.isBound() || result.Unclean:
 		return own
 	default:
 		final.State, final.Contested = kv.RecordReleased, held.contender.stranger.recall(held.process.now())

@@ -15,7 +15,7 @@ import (
 )
 
 // stoppingFirst stops a hold of h1, whose function returns the given result after a second. It returns the hold of h2.
-func stoppingFirst(t *testing.T, left Result, test func(end End, next *Held)) {
+func stoppingFirst(t *testing.T, result Result, test func(end End, next *Held)) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		ctx, stop := context.WithCancelCause(context.Background())
 		c, ended := b.process.Contend(ours), make(chan End)
@@ -26,7 +26,7 @@ func stoppingFirst(t *testing.T, left Result, test func(end End, next *Held)) {
 				<-ctx.Done()
 				time.Sleep(time.Second)
 				assert.Equal(t, "h1", b.record().Node, "the owner while the function runs")
-				return left
+				return result
 			})
 		}()
 		sleep(5 * time.Second)

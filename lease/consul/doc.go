@@ -1,5 +1,5 @@
 // Package consul is the part of Consul's HTTP API that consul-vip uses. It is the only
-// package that talks to Consul; package state defines what the keys mean.
+// package that talks to Consul; package kv defines what the keys mean.
 //
 // A [Client] gives every request a deadline and uses at most [maxConns] connections. Everything
 // in this package is safe for concurrent use unless it says otherwise.

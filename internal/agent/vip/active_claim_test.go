@@ -62,7 +62,7 @@ func TestConflictPolicies(t *testing.T) {
 				if errors.As(o.err, &e) {
 					assert.Equal(t, strangerMAC, e.MAC)
 					assert.Equal(t, test.policy == config.ConflictQuit, e.Quit)
-					assert.Equal(t, lease.Result{Reason: o.err, Contested: &kv.Contested{MAC: strangerMAC.String()}}, o.left())
+					assert.Equal(t, lease.Result{Reason: o.err, Contested: &kv.Contested{MAC: strangerMAC.String()}}, o.result())
 				}
 			})
 		})
@@ -78,7 +78,7 @@ func TestAnotherClaimOfAStranger(t *testing.T) {
 			f := newFakeVIP(func(c *config.VIP) { c.OnConflict = policy })
 			o := f.serve(t, known, func(stopper) { f.claim(strangerMAC) })
 			assert.Equal(t, contested, o.how)
-			assert.Equal(t, 3, o.left().Contested.Tries)
+			assert.Equal(t, 3, o.result().Contested.Tries)
 			require.NoError(t, f.vip.exit(lease.End{Kind: lease.SteppedDown, Reason: o.err}, o))
 			assert.Len(t, fixture.Logged(f.log.String(), "address contested", "mac"), 1)
 		})
@@ -87,7 +87,7 @@ func TestAnotherClaimOfAStranger(t *testing.T) {
 		f := newFakeVIP(nil)
 		o := f.serve(t, known, func(stopper) { f.claim(other) })
 		assert.Equal(t, conflict, o.how, "another stranger")
-		assert.Zero(t, o.left().Contested.Tries)
+		assert.Zero(t, o.result().Contested.Tries)
 	})
 }
 

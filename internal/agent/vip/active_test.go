@@ -31,7 +31,7 @@ func TestAddressTakenByAnotherProgram(t *testing.T) {
 			f.vip.notifications.set(mayBeForeign)
 		})
 		assert.Equal(t, foreign, o.how)
-		assert.True(t, o.left().Unclean)
+		assert.True(t, o.result().Unclean)
 		assert.Equal(t, bindsAndReleases, f.recorded())
 		f.vip.fitness.recheckForeign()
 		require.Equal(t, kv.Meaning{Kind: kv.OtherProgram, Interface: "eth0"}, kv.MeaningOf(f.vip.Ineligible()), "also during the back-off")

@@ -125,7 +125,7 @@ func TestForeignAddress(t *testing.T) {
 		o := f.serve(t, free, endsByItself)
 		assert.Equal(t, foreign, o.how)
 		require.NoError(t, f.vip.exit(lease.End{Kind: lease.SteppedDown, Reason: o.err}, o), "the process goes on")
-		assert.True(t, o.left().Unclean)
+		assert.True(t, o.result().Unclean)
 		require.Equal(t, kv.OtherProgram, kv.MeaningOf(f.contender.last().Ineligible).Kind)
 		f.vip.OnRemoved(99)
 		require.Equal(t, kv.OtherProgram, kv.MeaningOf(f.contender.last().Ineligible).Kind, "it is still there")
