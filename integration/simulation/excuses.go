@@ -367,6 +367,9 @@ var excuses = []*excuse{
 //     successor's port is busy, and a takeover needs two proofs if the lock's record was erased.
 //   - A host check can take one more interval if the gateway left its last ARP request unanswered. The next request is a
 //     broadcast, whose answer does not count.
+//   - With failover, a dead host is replaced up to 0.6 s later if it had lost its lock before, and still served. The lock's holder
+//     asks such a host only slowly.
+//   - With failover, the address is unbound for 0.6 s if the services of all hosts fail together during an outage.
 //
 // Needless moves:
 //   - With failover, an owner loses Consul, and several of its signals get lost just before another member gets the lock. That
@@ -375,12 +378,24 @@ var excuses = []*excuse{
 //     standby may then free the lock, and the host's agent exits as after a removed lock.
 //   - With failover, a partition heals during an election, before Consul has noticed the partition. The address may go to the
 //     side that had no Consul.
+//   - With failover, the address visits an unfit host for up to 2 s if that host held the lock while a standby without Consul
+//     served, and the standby's Consul agent has just returned.
+//   - An address moves once more after an outage or a partition if Consul has committed a write late, a host has returned with
+//     its lock, or the owner was restarted during the outage.
+//   - A conflict names the MAC of a member if a virtual machine resumes after a long pause, in which its address moved twice.
+//   - In a migration, keepalived's master loses its cable but still reaches Consul. An agent then binds before keepalived's backup
+//     does, gives way, and may exit with code 5.
 //
 // The history:
 //   - An agent writes its entries 250 ms after a move, or when Consul answers again. If it exits earlier, the cause may read
 //     dead-host or dead-process instead of lost-link or outage.
 //   - If a restored snapshot sets Consul's index back, the clocks order the moves around it.
 //   - With failover, a deleted key can read outage if another member returns the lock before the owner has seen the deletion.
+//   - If an owner dies while no other agent runs, nobody sees when its lock becomes free. The history has the time at which the
+//     next agent starts, and no row if that agent takes the address.
+//   - If an agent dies, and its host boots before anybody has the address again, the cause is dead-host. Without a data_dir, or in
+//     a container that sees its machine's boot ID, a boot counts as dead-process.
+//   - DOWN is unknown if the previous owner has served on without its lock, and then given way.
 
 // The bounds that several rows have.
 var (
