@@ -25,7 +25,7 @@ func (h *Host) Leftovers() (leftovers []Leftover, err error) {
 	for _, f := range listed {
 		byAddr[f.prefix.Addr()] = append(byAddr[f.prefix.Addr()], f)
 	}
-	own := slices.DeleteFunc(slices.Clone(listed), address.floating)
+	own := ownSubnets(listed)
 	for _, f := range listed {
 		twice := slices.ContainsFunc(byAddr[f.prefix.Addr()], func(o address) bool { return o != f && o.visibleOn(f.index) })
 		if f.tag != h.tag || f.permanent || twice {
@@ -33,7 +33,7 @@ func (h *Host) Leftovers() (leftovers []Leftover, err error) {
 		}
 		removals := h.removals.of(f.index, f.prefix)
 		a := &Address{host: h, index: f.index, prefix: f.prefix, removals: removals, removalsEnded: removals.ended.Load()}
-		a.noRoute = sharesRoute(f.prefix, ownSubnets(own, f.index))
+		a.noRoute = sharesRoute(f.prefix, own[f.index])
 		leftovers = append(leftovers, Leftover{f.index, f.prefix, f.lifetime, a})
 	}
 	return leftovers, err

@@ -25,11 +25,12 @@ func sharesRoute(p netip.Prefix, own []netip.Prefix) bool {
 	return addsRoute(p) && slices.ContainsFunc(own, func(o netip.Prefix) bool { return o.Masked() == p.Masked() })
 }
 
-// ownSubnets returns the subnets of those addresses of an interface that this package did not bind.
-func ownSubnets(listed []address, ifindex int) (subnets []netip.Prefix) {
+// ownSubnets returns the subnets of the addresses that this package did not bind, by the index of their interface.
+func ownSubnets(listed []address) map[int][]netip.Prefix {
+	subnets := map[int][]netip.Prefix{}
 	for _, a := range listed {
-		if a.index == ifindex && !a.floating() {
-			subnets = append(subnets, a.subnet)
+		if !a.floating() {
+			subnets[a.index] = append(subnets[a.index], a.subnet)
 		}
 	}
 	return subnets
