@@ -10,7 +10,7 @@
 // names a file with the logs and frames. A run with ONLY always writes that file. An added log line keeps the order of events; an added
 // timer or select may change it.
 //
-// Without the overlay, as in the first step of make soak, a violation may not repeat. So go test ./... skips the clusters.
+// Without the overlay a violation may not repeat. So go test ./... skips the clusters.
 package main
 
 import (

@@ -10,7 +10,7 @@ import (
 // CoreEnv is set under "make test", which installs none of these programs.
 const CoreEnv = "INTEGRATION_CORE"
 
-// Program returns the path of a program, or skips the test if it is not in PATH. Under "make test-all", which sets
+// Program returns the path of a program, or skips the test if it is not in PATH. Under "make ci", which sets
 // INTEGRATION, and with CI=true it fails the test instead: a machine without the program must not approve a change.
 func Program(t testing.TB, name string) string {
 	t.Helper()
