@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -28,7 +30,8 @@ func (c *cluster) hookTimeout() time.Duration {
 
 // diary is what the hooks of a process were told. It is safe for concurrent use.
 type diary struct {
-	p *process
+	p       *process
+	exiting atomic.Bool
 
 	mu      sync.Mutex // guards all following fields
 	rand    *rand.Rand
@@ -88,12 +91,20 @@ func (d *diary) toldFitness(addr netip.Addr) config.HookEvent {
 	return d.fitness[addr.String()]
 }
 
-// delaysExit reports whether a hook is being told of a loss or a conflict. A process that exits for it waits for that hook.
+// Write reads a line of the process's log, which is all that shows an exit before it has happened.
+func (d *diary) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("exiting because of this address")) {
+		d.exiting.Store(true)
+	}
+	return len(line), nil
+}
+
+// delaysExit reports whether the process exits for a loss or a conflict, and still waits for the hook that it tells of that.
 func (d *diary) delaysExit() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for addr, runs := range d.running {
-		if runs && (d.last[addr] == config.HookLost || d.last[addr] == config.HookConflict) {
+		if runs && d.exiting.Load() && (d.last[addr] == config.HookLost || d.last[addr] == config.HookConflict) {
 			return true
 		}
 	}
