@@ -2,6 +2,7 @@ package platform
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,12 +47,12 @@ func hostCopied(s *scene.Scene) {
 	ownership.Unbroken()
 }
 
-// TestCopyWithShippedPolicy has a token that may not read the catalog, so only the member key shows the original.
-func TestCopyWithShippedPolicy(t *testing.T) {
+// TestCopyWithoutTheCatalog has a token that may read no node, so only the member key shows the original.
+func TestCopyWithoutTheCatalog(t *testing.T) {
 	cluster := lab.Clients.Cluster()
 	cluster.Token = scene.ManagementToken
 	s := scene.NewAccess(t, scene.OwnLab(t, cluster))
-	_, token := s.Grant(scene.Example(t, "acl-policy.hcl"))
+	_, token := s.Grant(regexp.MustCompile(`(?s)node_prefix "" \{.*?\}`).ReplaceAllString(scene.Example(t, "acl-policy.hcl"), ""))
 	owner, twin := s.StartOn(scene.WithToken(token.SecretID), s.Servers[0])[0], s.Servers[2]
 	ownership := s.Ownership(owner)
 	bootAsCopy(s.Scene, twin, owner.Host)
