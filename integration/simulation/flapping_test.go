@@ -84,7 +84,7 @@ func TestPreemptWaitsForACrashLoop(t *testing.T) {
 			s.crashLoop(fault{}, loopCrashes, preferred)
 			moves := s.watchMoves()
 			s.crashLoop(fault{}, 5, preferred)
-			assert.Zero(t, moves())
+			assert.Zero(t, moves(), "moves to and from a host whose service is in a crash loop")
 			assert.True(t, eventually(time.Minute, func() bool { return s.hasAll(preferred) }), "it does not return")
 		}))
 	})
