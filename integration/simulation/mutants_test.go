@@ -146,7 +146,7 @@ var serviceMutations = []mutation{
 		"a check has no timeout",
 		"internal/system/health/health.go",
 		"context.WithTimeoutCause(ctx, c.Timeout, ", "context.WithTimeoutCause(ctx, time.Hour, ",
-		"fit|contends for|know of", "",
+		"fit|contends for|know of", "agent frozen|service dies",
 	},
 	{
 		"one failure is enough although a check bears more",
