@@ -63,7 +63,7 @@ var successorMutations = []mutation{
 	{
 		"a lock stays with a successor that is dead",
 		"lease/hold_serve.go",
-		"if left.SuccessorSilent && left.clean()", "if false && left.clean()",
+		"if result.SuccessorSilent && result.clean()", "if false && result.clean()",
 		"was dead when|a host that has just died", "successor dead|move|pause",
 	},
 	{

@@ -41,7 +41,7 @@ var leaseMutations = []mutation{
 	{
 		"a host does not say that it is not fit",
 		"lease/contenders.go",
-		`if l.unfit != "" {`, "if false {",
+		"if l.unfit.given() {", "if false {",
 		"says that it is fit", "service|move|pause",
 	},
 	{
