@@ -222,12 +222,6 @@ var excuses = []*excuse{
 		when:   "the successor holds another lock of the group",
 		covers: "that group", bound: oneTransfer, manual: "docs/guides/groups.md#how-a-group-fails-over",
 	},
-	// Each attempt briefly unbalances the hosts, so preempt may move a healthy address. A longer preempt_delay prevents that.
-	{
-		name: "shifting shares", transfer: situation.sharesShift,
-		when:   "attempts at an address that no host can bind outlast preempt_delay",
-		covers: "those with preempt", bound: anyTransfers, manual: needlessMoves,
-	},
 	{
 		name: "bystander", leaves: situation.bystander,
 		when:   "a host has just lost another address by a fault, for which its process may exit",

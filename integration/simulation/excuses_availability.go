@@ -135,11 +135,6 @@ func (s situation) gathers() bool {
 }
 
 // sharesShift holds if an attempt lasts long enough. It takes a second, and longer under the cap or if Consul is late.
-func (s situation) sharesShift() bool {
-	outlasts := s.base.MaxARPRate > 0 || s.from.placement(s.addr).PreemptDelay <= sec+2*s.nuisances.consulDelay()
-	return s.nuisances.has(unservable) && outlasts && s.preempted()
-}
-
 // The address leaves a host.
 
 func (s situation) bystander() bool {

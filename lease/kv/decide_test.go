@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -99,6 +100,31 @@ func TestTransfer(t *testing.T) {
 			assert.Equal(t, test.delay, got.Delay)
 			assert.Equal(t, test.request, got.Request)
 		})
+	}
+}
+
+// h1 holds a, b and c, which is more than its share. It cannot take x.
+func TestRetryPreemptsNothingAmongEquals(t *testing.T) {
+	h1 := func(kind Kind) keys {
+		m := Member{VIPs: abc(5), Ineligible: map[string][]string{"why": {"x"}}, Meanings: map[string]Meaning{"why": {Kind: kind}}}
+		return merged(keys{".members/h1": string(m.Encode()) + "@s-h1"}, holding("h1", "", "a", "b", "c"))
+	}
+	wantsX := func(p int) keys { return defining("h2", map[string]int{"a": p, "b": p, "c": p, "x": p}, nil) }
+	proving := keys{"x/.lock": string(Record{State: RecordHeld, Node: "h2", Session: "s-h2", Before: []Before{{}}}.Encode()) + "@s-h2"}
+	for name, test := range map[string]struct {
+		keys  keys
+		moves bool
+	}{
+		"h2 is about to try":       {merged(h1(BacksOff), wantsX(5)), false},
+		"h2 tries":                 {merged(h1(BacksOff), wantsX(5), proving), false},
+		"h2 has succeeded":         {merged(h1(BacksOff), wantsX(5), holding("h2", "", "x")), true},
+		"nobody tries":             {merged(h1(BacksOff), defining("h2", abc(5), nil)), true},
+		"h1 has not failed":        {merged(h1(NoInterface), wantsX(5), proving), true},
+		"h2 has a better priority": {merged(h1(BacksOff), wantsX(4), proving), true},
+	} {
+		s := test.keys.state()
+		moves := func(lock string) bool { return s.Transfer(lock, "h1", time.Second).Reason != nil }
+		assert.Equal(t, test.moves, slices.ContainsFunc([]string{"a", "b", "c"}, moves), name)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
-// Meaning is what a reason in a member's key means to programs, so that none has to read the sentence. An error gets its
-// meaning where it is created, and keeps it when it is wrapped. The zero Meaning is that of a reason which is only shown.
+// Meaning is what a reason in a member's key means to programs, so that none has to read the sentence. An error keeps
+// its meaning when it is wrapped. The zero Meaning is that of a reason which is only shown.
 type Meaning struct {
 	Kind Kind `json:"kind"`
 	// Check is the name of a required check; it is empty for the service of a pool. Result is what the check has found, for people.
@@ -29,6 +29,7 @@ const (
 	NoInterface  Kind = "no-interface"  // the host has no interface for the address
 	OtherProgram Kind = "other-program" // another program has bound the address to Interface
 	Stranger     Kind = "stranger"      // the machine with MAC answers for the address, and blocks the takeover
+	BacksOff     Kind = "backs-off"     // an attempt at the address has failed, and the host will try again
 )
 
 // Wrap gives err the meaning m, and keeps its text. err must not be nil.

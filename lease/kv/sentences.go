@@ -9,7 +9,7 @@ import (
 )
 
 // Up to 0.15.0, some facts stood in Consul only as English text. This file turns such text into the fields that it lacks, at the
-// moment of decoding. No other code looks into a sentence. Its texts are those of the old releases, and never change.
+// moment of decoding. No other code decides by a sentence. Its texts are those of the old releases, and never change.
 
 // Part 1 stays for good, because it serves stored data.
 

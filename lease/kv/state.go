@@ -55,6 +55,7 @@ type State struct {
 	groupPins map[*Group]string
 	remarks   func() map[*Group][]string // computed on first use
 	reasons   func() reasons             // computed on first use
+	retrying  func() bool                // computed on first use
 	members   map[string]uint64          // the ModifyIndex of each key in Members
 	unheard   map[string]bool            // see MayBeDead
 }
@@ -118,6 +119,7 @@ func Next(last *State, keys Keys, list List) *State {
 		last = &State{}
 	}
 	s.remarks = sync.OnceValue(s.allGroupRemarks)
+	s.retrying = sync.OnceValue(s.findRetry)
 	s.reasons = sync.OnceValue(func() reasons { return newReasons(s.Members) })
 	for _, p := range list.Pairs {
 		s.add(p, last)
