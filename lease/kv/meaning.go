@@ -1,8 +1,7 @@
 package kv
 
 import (
-	"errors"
-
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
@@ -36,23 +35,11 @@ const (
 func (m Meaning) Wrap(err error) error {
 	// As they will be read back from Consul; otherwise the member would rewrite its key for ever.
 	m.Check, m.Result, m.Interface = printable.Line(m.Check), printable.Line(m.Result), printable.Line(m.Interface)
-	return &meant{err, m}
+	return cause.Tag(err, m)
 }
 
 // MeaningOf returns the meaning of err, which may be nil.
-func MeaningOf(err error) Meaning {
-	if e, ok := errors.AsType[*meant](err); ok {
-		return e.meaning
-	}
-	return Meaning{}
-}
-
-type meant struct {
-	error
-	meaning Meaning
-}
-
-func (e *meant) Unwrap() error { return e.error }
+func MeaningOf(err error) Meaning { return cause.TagOf[Meaning](err) }
 
 // IneligibleMeans returns the meaning of [State.WhyIneligible].
 func (s *State) IneligibleMeans(name, node string) Meaning {

@@ -6,7 +6,6 @@ package cause
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 )
 
@@ -44,22 +43,10 @@ func (c Cause) Planned() bool {
 func (c Cause) Errorf(format string, args ...any) error { return c.Wrap(fmt.Errorf(format, args...)) }
 
 // Wrap gives err the cause c, and keeps its text. err must not be nil.
-func (c Cause) Wrap(err error) error { return &caused{err, c} }
+func (c Cause) Wrap(err error) error { return Tag(err, c) }
 
 // Default is Wrap, unless err has a cause already.
 func (c Cause) Default(err error) error { return cmp.Or(Of(err), c).Wrap(err) }
 
 // Of returns the cause of err, or an empty one.
-func Of(err error) Cause {
-	if e, ok := errors.AsType[*caused](err); ok {
-		return e.cause
-	}
-	return ""
-}
-
-type caused struct {
-	error
-	cause Cause
-}
-
-func (e *caused) Unwrap() error { return e.error }
+func Of(err error) Cause { return TagOf[Cause](err) }

@@ -1,7 +1,5 @@
 package cause
 
-import "errors"
-
 // Fact tells a program more about a move, where its [Cause] is too coarse. Most moves have none. Records and journals store it,
 // so a value never changes.
 type Fact string
@@ -29,19 +27,7 @@ const (
 )
 
 // Wrap gives err the fact f, and keeps its text and its cause. err must not be nil.
-func (f Fact) Wrap(err error) error { return &factual{err, f} }
+func (f Fact) Wrap(err error) error { return Tag(err, f) }
 
 // FactOf returns the fact of err, or an empty one.
-func FactOf(err error) Fact {
-	if e, ok := errors.AsType[*factual](err); ok {
-		return e.fact
-	}
-	return ""
-}
-
-type factual struct {
-	error
-	fact Fact
-}
-
-func (e *factual) Unwrap() error { return e.error }
+func FactOf(err error) Fact { return TagOf[Fact](err) }
