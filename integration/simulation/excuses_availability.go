@@ -134,7 +134,6 @@ func (s situation) gathers() bool {
 	return slices.ContainsFunc(others, func(other netip.Addr) bool { return s.had(s.to.name, other, s.now-late) })
 }
 
-// sharesShift holds if an attempt lasts long enough. It takes a second, and longer under the cap or if Consul is late.
 // The address leaves a host.
 
 func (s situation) bystander() bool {

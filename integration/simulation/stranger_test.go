@@ -37,3 +37,26 @@ func TestStrangerStalls(t *testing.T) {
 		})
 	}
 }
+
+// Behind a source filter, a broadcast probe does not reach the other machine. It answers only the announcement of a host
+// that has bound the address. Each host may find that out once, and the address returns when the machine has left.
+func TestStrangerBehindASourceFilterInAnOutage(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedFailover(), 2+int(seed))
+		s.behind(filtersSources)
+		s.perform(func() {
+			time.Sleep(20 * sec) // the standbys check the network
+			s.consul.StopServers(2 * time.Minute)
+			time.Sleep(40 * sec)
+			moves, owner := s.watchMoves(), s.owner()
+			other := &stranger{net: s.net, mac: mac{2, 0, 0, 0, 0xff, 10}, addr: s.addr, mute: true}
+			other.arrive()
+			s.locked(func() { s.net.segment.transmit(claim(other.mac, owner.kernel.mac, s.addr)) })
+			time.Sleep(30 * sec)
+			assert.Less(t, moves(), len(s.hosts))
+			assert.Nil(t, s.owner())
+			other.leave()
+			assert.True(t, eventually(3*sec, func() bool { return s.owner() != nil }), "nobody takes over")
+		})
+	})
+}
