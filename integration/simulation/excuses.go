@@ -36,7 +36,7 @@ var excuses = []*excuse{
 	},
 	{
 		name:   startedInStall,
-		when:   "a process starts while the switch stalls, so no witness has ever answered it",
+		when:   "a process starts or gets a new interface while the switch stalls, so no witness has answered it",
 		covers: "those of that host", bound: untilDeadline, manual: "docs/internals/rare-two-owners.md#no-witness",
 	},
 	{

@@ -91,6 +91,7 @@ func interfaceDeleted(c *cluster, f fault) func() {
 	c.locked(h.kernel.deleteInterface)
 	return func() {
 		c.locked(h.kernel.createInterface)
+		c.excuseStart(h.name)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if p := h.process; p != nil {

@@ -42,6 +42,15 @@ func (c *cluster) excuseHost(name, host string) (end func()) {
 	return c.net.grant(name, grant{host: host, after: bindsWithin})
 }
 
+// excuseStart is for a host that begins to use an interface. In a stall it meets no witness, so silence proves something to it.
+func (c *cluster) excuseStart(host string) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	if segment := c.net.segment; segment.stalled {
+		segment.awaited = append(segment.awaited, c.excuseHost(startedInStall, host))
+	}
+}
+
 // excuseSplit grants an excuse to two owners that the present split separates.
 func (c *cluster) excuseSplit() (end func()) {
 	return c.net.grant(splitSegment, grant{sides: maps.Clone(c.net.segment.sides), after: bindsWithin})

@@ -38,6 +38,14 @@ var showings = []showing{
 		s.suffers("killed and started at once", s.otherThan(owner), 0)
 		s.suffers("kill for long", owner, 7*sec)
 	}},
+	{startedInStall, 2, func(s script) { s.base.VIPs[0].DeadMan += 3 * sec }, func(s script, owner *host) {
+		endStall := s.begin("stall of the switch", owner)
+		s.suffers("interface deleted", s.otherThan(owner), 100*ms)
+		defer s.begin("kill for long", owner)()
+		time.Sleep(7 * sec)
+		endStall()
+		time.Sleep(sec)
+	}},
 	{lateRequest, 2, nil, func(s script, owner *host) {
 		defer s.begin("kernel held up", owner)()
 		s.locked(func() { owner.kernel.remove(s.addr, "by another program") })
