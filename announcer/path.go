@@ -55,7 +55,7 @@ type lossHistory [lossMemory]struct {
 
 // over reports whether no sample counts any more.
 func (h *lossHistory) over(second int64) bool {
-	for i := range len(h) { // with "range h", the compiler of Go 1.26 crashes when it builds for fuzzing
+	for i := range len(h) { // with "_, s := range h", the compiler of Go 1.27 crashes when it builds for fuzzing
 		if h[i].samples > 0 && second-h[i].second < lossMemory {
 			return false
 		}

@@ -19,7 +19,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           check-latest: true # for the latest corrections of the standard library
       # This is the Go that builds the release. Unlike make lint, the step fails if the database cannot be reached.
       - run: go tool -modfile=internal/lint/go.mod govulncheck ./cmd/consul-vip

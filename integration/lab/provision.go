@@ -28,7 +28,7 @@ const (
 	ConsulVersion     = "1.14.11"
 	NomadVersion      = "1.6.3"
 	TraefikVersion    = "3.7.1"
-	PrometheusVersion = "0.315.1" // of the module; the program's is 3.15.1
+	PrometheusVersion = "0.316.0" // of the module; the program's is 3.16.0
 )
 
 // source says how Provide gets a program.

@@ -1,12 +1,11 @@
 package kv
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
-
-	json "github.com/go-json-experiment/json/v1"
 )
 
 // Description is the host of a member, as its member key describes it.

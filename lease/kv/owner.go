@@ -1,9 +1,8 @@
 package kv
 
 import (
+	"encoding/json"
 	"strings"
-
-	json "github.com/go-json-experiment/json/v1"
 )
 
 // Owner describes the holder of a lock. Its fields are fields of the record.

@@ -2,10 +2,9 @@ package kv
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 	"time"
-
-	json "github.com/go-json-experiment/json/v1"
 
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
