@@ -38,7 +38,7 @@ func (c *checker) config(body hcl.Body) *Config {
 	var raw rawConfig
 	raw, c.diags = decode(body)
 	c.groups(raw.Groups)
-	raw = complete(c.env, raw)
+	raw = c.env.complete(raw)
 	if len(raw.VIPs) == 0 {
 		raw.VIPs = c.env.vips()
 	}
@@ -50,15 +50,15 @@ func (c *checker) config(body hcl.Body) *Config {
 			`No floating address is defined. Add one, for example: vip "10.77.0.100" {}`)
 	}
 	cfg := &Config{
-		LogLevel:   value(c, raw.LogLevel, defaultLogLevel, logLevel),
-		LogJSON:    value(c, raw.LogJSON, false, unchecked[bool]),
-		NodeName:   value(c, raw.NodeName, "", nodeName),
-		Socket:     value(c, raw.Socket, DefaultSocket, socketPath),
-		DataDir:    value(c, raw.DataDir, "", dataDir),
-		MaxARPRate: value(c, raw.MaxARPRate, 0, arpRate),
-		Consul:     single(c, "consul", raw.Consul, rawConsul.at, c.consul),
+		LogLevel:   c.value(raw.LogLevel, defaultLogLevel, logLevel),
+		LogJSON:    c.value(raw.LogJSON, false, unchecked[bool]),
+		NodeName:   c.value(raw.NodeName, "", nodeName),
+		Socket:     c.value(raw.Socket, DefaultSocket, socketPath),
+		DataDir:    c.value(raw.DataDir, "", dataDir),
+		MaxARPRate: c.value(raw.MaxARPRate, 0, arpRate),
+		Consul:     c.single("consul", raw.Consul, rawConsul.at, c.consul),
 	}
-	c.topCheck = single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.topHostCheck)
+	c.topCheck = c.single("host_check", raw.HostCheck, rawHostCheck.at, c.topHostCheck)
 	cfg.HostCheck = c.topCheck.withDefaults()
 	c.topWitnesses = c.witnesses(raw.HostCheck, nil)
 	for _, vip := range raw.VIPs {
@@ -77,21 +77,21 @@ func (c *checker) config(body hcl.Body) *Config {
 }
 
 func (c *checker) consul(raw rawConsul) Consul {
-	raw = complete(c.env, raw, "consul")
+	raw = c.env.complete(raw, "consul")
 	if c.lifetime.checkTTL == nil && isSet(raw.CheckTTL) {
 		c.lifetime.checkTTL = raw.CheckTTL
 	}
-	address := value(c, raw.Address, "", agentAddress)
+	address := c.value(raw.Address, "", agentAddress)
 	if hint := setting.ConsulAddressHint(address); address != "" && hint != "" {
 		c.warn("Unusual address", raw.Address.Expr.Range(), strings.ToUpper(hint[:1])+hint[1:]+".")
 	}
 	return Consul{
 		Address:    address,
-		TokenFile:  value(c, raw.TokenFile, "", filename),
-		Prefix:     value(c, raw.Prefix, DefaultPrefix, keyPrefix),
-		Service:    value(c, raw.Service, DefaultService, serviceName),
-		SessionTTL: value(c, raw.SessionTTL, DefaultSessionTTL, sessionTTL),
-		CheckTTL:   value(c, raw.CheckTTL, DefaultCheckTTL, checkTTL),
+		TokenFile:  c.value(raw.TokenFile, "", filename),
+		Prefix:     c.value(raw.Prefix, DefaultPrefix, keyPrefix),
+		Service:    c.value(raw.Service, DefaultService, serviceName),
+		SessionTTL: c.value(raw.SessionTTL, DefaultSessionTTL, sessionTTL),
+		CheckTTL:   c.value(raw.CheckTTL, DefaultCheckTTL, checkTTL),
 	}
 }
 
@@ -101,7 +101,7 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 	if complaint != "" {
 		c.report("Invalid address", raw.AddressRange, complaint)
 	}
-	raw = complete(c.env, raw, "vip")
+	raw = c.env.complete(raw, "vip")
 	vip := c.settings(raw, vipDefaults, top)
 	vip.Prefix, vip.Group = prefix, raw.group
 	c.linkLocal(raw, &vip)
@@ -111,20 +111,20 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 // settings checks the keys that a vip block and a pool have in common, completed from the environment.
 func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 	vip := VIP{
-		Unbound:      !value(c, raw.Bind, true, unchecked[bool]),
-		Interface:    value(c, raw.Interface, "", interfaceName),
-		Priority:     once(c, raw.Priority, DefaultPriority, priority),
-		OnConflict:   value(c, raw.OnConflict, def.onConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
-		OnLoss:       value(c, raw.OnLoss, def.onLoss, choice(LossExit, LossContend)),
-		Takeover:     value(c, raw.Takeover, defaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
+		Unbound:      !c.value(raw.Bind, true, unchecked[bool]),
+		Interface:    c.value(raw.Interface, "", interfaceName),
+		Priority:     c.once(raw.Priority, DefaultPriority, priority),
+		OnConflict:   c.value(raw.OnConflict, def.onConflict, choice(ConflictExit, ConflictQuit, ConflictContend, ConflictDefend, ConflictLog)),
+		OnLoss:       c.value(raw.OnLoss, def.onLoss, choice(LossExit, LossContend)),
+		Takeover:     c.value(raw.Takeover, defaultTakeover, choice(TakeoverProbe, TakeoverStrict)),
 		PreemptDelay: c.preemptDelay(raw),
-		DeadMan:      value(c, raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
-		Require:      once(c, raw.Require, nil, checkNames),
-		WhenNoneFit:  once(c, raw.WhenNoneFit, def.whenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
-		Announce:     single(c, "announce", raw.Announce, rawAnnounce.at, c.announce),
-		HostCheck:    single(c, "host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(c.topCheck)).withDefaults(),
+		DeadMan:      c.value(raw.DeadMan, defaultDeadMan(top.Consul), deadMan(top.Consul.SessionTTL)),
+		Require:      c.once(raw.Require, nil, checkNames),
+		WhenNoneFit:  c.once(raw.WhenNoneFit, def.whenNoneFit, choice(NoneFitKeep, NoneFitRelease)),
+		Announce:     c.single("announce", raw.Announce, rawAnnounce.at, c.announce),
+		HostCheck:    c.single("host_check", raw.HostCheck, rawHostCheck.at, c.hostCheck(c.topCheck)).withDefaults(),
 	}
-	vip.ResetConnections = value(c, raw.Reset, false, unchecked[bool])
+	vip.ResetConnections = c.value(raw.Reset, false, unchecked[bool])
 	if !isSet(raw.Require) && def != poolDefaults {
 		c.needless("It has no effect without require.", raw.WhenNoneFit)
 	}
@@ -168,22 +168,22 @@ func (c *checker) strictHostCheck(raw rawVIP) {
 
 // preemptDelay returns 0 unless preempt is set. It checks the delay in any case.
 func (c *checker) preemptDelay(raw rawVIP) time.Duration {
-	delay := once(c, raw.PreemptDelay, DefaultPreemptDelay, preemptDelay)
+	delay := c.once(raw.PreemptDelay, DefaultPreemptDelay, preemptDelay)
 	if !isSet(raw.Preempt) {
 		c.needless("It has no effect without preempt = true.", raw.PreemptDelay)
 	}
-	if !once(c, raw.Preempt, false, unchecked[bool]) {
+	if !c.once(raw.Preempt, false, unchecked[bool]) {
 		return 0
 	}
 	return delay
 }
 
 func (c *checker) announce(raw rawAnnounce) Announce {
-	raw = complete(c.env, raw, "vip", "announce")
-	interval := value(c, raw.Interval, defaultInterval, interval)
+	raw = c.env.complete(raw, "vip", "announce")
+	interval := c.value(raw.Interval, defaultInterval, interval)
 	return Announce{
 		Interval: interval,
-		Jitter:   value(c, raw.Jitter, interval/10, jitter(interval)),
+		Jitter:   c.value(raw.Jitter, interval/10, jitter(interval)),
 	}
 }
 
@@ -212,7 +212,7 @@ func (c *checker) isFloating(addr netip.Addr) bool {
 // single checks all blocks of a kind that is allowed once, reports the repeated ones,
 // and returns the values of the first. If there is none, it returns the defaults, which
 // check makes of an empty block.
-func single[R, V any](c *checker, kind string, blocks []R, at func(R) hcl.Range, check func(R) V) V {
+func (c *checker) single[R, V any](kind string, blocks []R, at func(R) hcl.Range, check func(R) V) V {
 	if len(blocks) == 0 {
 		var empty R
 		return check(empty)

@@ -18,7 +18,7 @@ const longestNumber = 400
 
 // value reads an attribute as a T and checks it with parse. It returns def if the
 // attribute is left out or null. It also returns def after reporting a problem.
-func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, string)) V {
+func (c *checker) value[T, V any](a *hcl.Attribute, def V, parse func(T) (V, string)) V {
 	if a == nil {
 		return def
 	}
@@ -54,10 +54,10 @@ func value[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, stri
 
 // once is value for a key that a group passes on to all its addresses. They share the result, so the
 // work does not grow with the addresses times the size of the value.
-func once[T, V any](c *checker, a *hcl.Attribute, def V, parse func(T) (V, string)) V {
+func (c *checker) once[T, V any](a *hcl.Attribute, def V, parse func(T) (V, string)) V {
 	v, done := c.shared[a].(V)
 	if !done {
-		v = value(c, a, def, parse)
+		v = c.value(a, def, parse)
 		if a != nil {
 			c.shared[a] = v
 		}

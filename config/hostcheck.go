@@ -52,15 +52,15 @@ func (k hostCheckKeys) withDefaults() HostCheck {
 
 // topHostCheck checks the host_check block at the top level.
 func (c *checker) topHostCheck(raw rawHostCheck) hostCheckKeys {
-	return c.hostCheck(hostCheckKeys{DefaultHostCheckInterval, unsetMisses})(complete(c.env, raw, "host_check"))
+	return c.hostCheck(hostCheckKeys{DefaultHostCheckInterval, unsetMisses})(c.env.complete(raw, "host_check"))
 }
 
 // hostCheck returns a check of a host_check block whose missing keys are as in def.
 func (c *checker) hostCheck(def hostCheckKeys) func(rawHostCheck) hostCheckKeys {
 	return func(raw rawHostCheck) hostCheckKeys {
 		return hostCheckKeys{
-			interval: value(c, raw.Interval, def.interval, hostCheckInterval),
-			misses:   value(c, raw.Misses, def.misses, misses),
+			interval: c.value(raw.Interval, def.interval, hostCheckInterval),
+			misses:   c.value(raw.Misses, def.misses, misses),
 		}
 	}
 }

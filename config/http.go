@@ -40,12 +40,12 @@ func (c *checker) http(raw []rawHTTP) (endpoints []Endpoint) {
 	byDefault, _ := endpoint(DefaultHTTPAddress)
 	seen := map[Endpoint]bool{}
 	for _, block := range raw {
-		block = complete(c.env, block, "http")
+		block = c.env.complete(block, "http")
 		at := block.Range
 		if block.Address != nil {
 			at = block.Address.Expr.Range()
 		}
-		e := value(c, block.Address, byDefault, endpoint)
+		e := c.value(block.Address, byDefault, endpoint)
 		if seen[e] {
 			c.report("Duplicate address", at, fmt.Sprintf("Another http block already listens on %s.", e))
 			continue

@@ -43,7 +43,7 @@ func (c *checker) literalVariable(a *hcl.Attribute, text string) {
 
 // command checks the command of a check or hook, and warns of the first argument that needs a shell.
 func (c *checker) command(a *hcl.Attribute) []string {
-	args := value(c, a, nil, command)
+	args := c.value(a, nil, command)
 	if element := literalSyntax(args); element > 0 {
 		c.warn("Shell syntax in command", a.Expr.Range(), fmt.Sprintf("No shell reads element %d of the list, so it is "+
 			`plain text. To use operators such as | or variables such as $NAME, write ["sh", "-c", "..."], `+

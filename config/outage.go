@@ -20,7 +20,7 @@ func (o OnOutage) FailsOver() bool { return o == OutageFailover }
 
 // outage reads on_outage. It rejects serving without Consul where the safety argument for that does not hold.
 func (c *checker) outage(raw rawVIP, vip *VIP) {
-	vip.OnOutage = once(c, raw.OnOutage, OutageRelease, choice(OutageRelease, OutageKeep, OutageFailover))
+	vip.OnOutage = c.once(raw.OnOutage, OutageRelease, choice(OutageRelease, OutageKeep, OutageFailover))
 	var why string
 	switch {
 	case !vip.OnOutage.Keeps():

@@ -124,9 +124,9 @@ func (c *checker) pools(raw []rawPool, top *Config) (pools []Pool) {
 		r.Settings.Address = "The pool " + r.Name // for messages
 		pools = append(pools, Pool{
 			Name:      r.Name,
-			Addresses: value(c, r.Addresses, nil, addressRanges),
-			Services:  value(c, r.Services, []string{"*"}, servicePatterns),
-			Template:  c.settings(complete(c.env, r.Settings, "vip"), poolDefaults, top),
+			Addresses: c.value(r.Addresses, nil, addressRanges),
+			Services:  c.value(r.Services, []string{"*"}, servicePatterns),
+			Template:  c.settings(c.env.complete(r.Settings, "vip"), poolDefaults, top),
 		})
 		c.plausible(r, pools[len(pools)-1].Addresses)
 	}

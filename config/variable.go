@@ -97,7 +97,7 @@ func misspeltVariables(environ []string, read map[string]bool) (diags hcl.Diagno
 // complete returns raw, which is a block of the language, with the keys from the
 // environment that it leaves out. The path of the top level is empty, and that of an
 // announce block is "vip", "announce".
-func complete[R any](e environment, raw R, path ...string) R {
+func (e environment) complete[R any](raw R, path ...string) R {
 	if len(e) == 0 {
 		return raw
 	}

@@ -23,7 +23,7 @@ func (c *checker) witnesses(blocks []rawHostCheck, def []netip.Addr) []netip.Add
 	if len(blocks) == 0 || !isSet(blocks[0].Witnesses) {
 		return def
 	}
-	addrs := value(c, blocks[0].Witnesses, nil, stations)
+	addrs := c.value(blocks[0].Witnesses, nil, stations)
 	c.witnessKeys = append(c.witnessKeys, witnessKey{blocks[0].Witnesses.Expr.Range(), addrs})
 	return addrs
 }
