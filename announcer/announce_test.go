@@ -212,8 +212,7 @@ func TestAnnounceOnlyWhileAllowed(t *testing.T) {
 		synctest.Wait()
 		require.Len(t, sock.frames(), 2)
 		allowed.Store(false)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Len(t, sock.frames(), 2)
 		allowed.Store(true)
 		again <- struct{}{}

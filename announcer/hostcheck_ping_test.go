@@ -224,7 +224,7 @@ func TestEachHostPingsAnotherMember(t *testing.T) {
 // On a link that loses frames, a long silence has many intervals without the witness's answer.
 func TestOnlyWasteInARowSlowsTheCheck(t *testing.T) {
 	const misses = 4 * checkMisses
-	host, now := hostFacts{State: heartbeat.State{Misses: misses, Presumed: true}}, time.Now()
+	host, now := hostFacts{Misses: misses, Presumed: true}, time.Now()
 	var s hostSilence
 	for ; host.Missed < misses; now = now.Add(checkInterval) {
 		require.NotEqual(t, noFollowUp, s.next(host, now), "after %d misses", host.Missed)
@@ -257,7 +257,7 @@ func TestNextFollowUp(t *testing.T) {
 		"first interval":        {found{Intervals: 1}, hostSilence{}, known, hostByARP},
 		"second interval":       {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, known, byPing},
 		"third last miss":       {found{Intervals: 6, Missed: 5}, hostSilence{asked: lately}, known, byARP},
-		"three misses in all":   {found{Intervals: 1}, hostSilence{}, hostFacts{State: heartbeat.State{Misses: 3, Heard: 3}}, byARP},
+		"three misses in all":   {found{Intervals: 1}, hostSilence{}, hostFacts{Misses: 3, Heard: 3}, byARP},
 		"misses on their way":   {found{Intervals: 6}, hostSilence{asked: lately}, known, byARP},
 		"the same, capped":      {found{Intervals: 6}, hostSilence{asked: lately}, capped, byPing},
 		"capped, awaiting":      {found{Intervals: 7, Missed: 5}, hostSilence{asked: lately}, hostFacts{State: heard, capped: true, awaited: lately}, noFollowUp},

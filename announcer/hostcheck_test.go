@@ -108,8 +108,7 @@ func (s *scene) check(t *testing.T, c HostCheckConfig) (told *states, stop func(
 
 // intervals waits for n intervals and a half.
 func intervals(n int) {
-	time.Sleep(time.Duration(n)*checkInterval + checkInterval/5)
-	synctest.Wait()
+	synctest.Sleep(time.Duration(n)*checkInterval + checkInterval/5)
 }
 
 func TestAHostIsOverdueAfterAQuarterOfItsMisses(t *testing.T) {

@@ -25,14 +25,14 @@ func TestKernelAnnounceAfterAPortOfABondHasFailed(t *testing.T) {
 	}
 	require.NoError(t, err)
 	require.NoError(t, ours.nl.LinkAdd(&netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: "wire1", HardwareAddr: secondMAC}, PeerName: "wire1", PeerNamespace: netlink.NsFd(peer.ns),
+		Name: "wire1", HardwareAddr: secondMAC, PeerName: "wire1", PeerNamespace: netlink.NsFd(peer.ns),
 	}))
 	named := func(h host, name string) netlink.Link {
 		l, err := h.nl.LinkByName(name)
 		require.NoError(t, err)
 		return l
 	}
-	client := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	client := &netlink.Bridge{Name: "br0"}
 	require.NoError(t, peer.nl.LinkAdd(client))
 	require.NoError(t, peer.nl.LinkSetUp(client))
 	require.NoError(t, peer.nl.AddrAdd(client, addrOf(peerAddr, 24)))

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -18,10 +19,10 @@ func TestAnOwnerThatCannotSeeItsLock(t *testing.T) {
 		h.acquired()
 		b.consul.On(simconsul.Only("/v1/kv/p/", simconsul.Filtered))
 		b.consul.Put("p/other", "wakes the watch", "")
-		sleep(ttl - 5*time.Second)
+		synctest.Sleep(ttl - 5*time.Second)
 		require.Empty(t, h.lost)
 		b.consul.On(nil)
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Empty(t, h.lost)
 
 		b.consul.On(simconsul.Only("/v1/kv/p/", simconsul.Filtered))
@@ -39,15 +40,15 @@ func TestRegistersAgainWithANewToken(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
 		h.acquired()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Equal(t, 1, b.consul.Count(register))
 		b.consul.On(simconsul.Only("/v1/agent/service/register", simconsul.Answer(500, "text/plain", "")))
 		b.token.Set()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		n := b.consul.Count(register)
 		assert.Greater(t, n, 2, "it is tried again until it works")
 		b.consul.On(nil)
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		assert.Equal(t, n+1, b.consul.Count(register))
 		assert.Equal(t, 1, b.consul.Count(session))
 		h.stops("done")
@@ -60,11 +61,11 @@ func TestRefusedTransactionChecksThePermissions(t *testing.T) {
 		h := b.hold()
 		h.acquired()
 		h.stops("done")
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		n := b.consul.Count("POST " + simconsul.AuthorizePath)
 		b.consul.On(simconsul.Only("/v1/txn", simconsul.Answer(409, "application/json", `{"Errors":[{"OpIndex":1,"What":"Permission denied"}]}`)))
 		h = b.hold()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		assert.Greater(t, b.consul.Count("POST "+simconsul.AuthorizePath), n)
 		b.consul.On(nil)
 		h.acquired()

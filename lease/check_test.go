@@ -44,7 +44,7 @@ func refreshes(t *testing.T, test func(b *instance, tries func() int)) {
 
 func TestCheckIsRefreshedTwiceASecond(t *testing.T) {
 	refreshes(t, func(_ *instance, tries func() int) {
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		assert.InDelta(t, 120, tries(), 1)
 	})
 }
@@ -53,14 +53,14 @@ func TestCheckIsRefreshedTwiceASecond(t *testing.T) {
 func TestCheckIsRetriedSoon(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }))
-		sleep(time.Second) // until the first refresh has failed
+		synctest.Sleep(time.Second) // until the first refresh has failed
 		tries()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		n := tries()
 		assert.GreaterOrEqual(t, n, 600, "at least every 100 ms, however long it takes")
 		assert.LessOrEqual(t, n, 1200, "at most every 50 ms")
 		b.consul.On(nil)
-		sleep(100 * time.Millisecond)
+		synctest.Sleep(100 * time.Millisecond)
 		assert.Equal(t, 1, tries(), "a success ends it")
 	})
 }
@@ -68,12 +68,12 @@ func TestCheckIsRetriedSoon(t *testing.T) {
 func TestHangingRefreshDoesNotDelayTheNextOne(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, b.consul.OrHang(nil)))
-		sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		assert.GreaterOrEqual(t, tries(), 8)
 		b.consul.On(nil)
-		sleep(1100 * time.Millisecond)
+		synctest.Sleep(1100 * time.Millisecond)
 		tries()
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		assert.InDelta(t, 2, tries(), 1)
 	})
 }
@@ -81,11 +81,11 @@ func TestHangingRefreshDoesNotDelayTheNextOne(t *testing.T) {
 func TestCheckRetriesSlowDownAfterLastingErrors(t *testing.T) {
 	refreshes(t, func(b *instance, tries func() int) {
 		b.consul.On(simconsul.Only(refresh, simconsul.Answer(403, "text/plain", "Permission denied")))
-		sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		assert.Greater(t, tries(), 10)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		tries()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		assert.InDelta(t, 120, tries(), 1)
 	})
 }
@@ -112,7 +112,7 @@ func TestCheckRegistersAgainWhenConsulHasLostTheService(t *testing.T) {
 			}
 			return false
 		})
-		sleep(600 * time.Millisecond)
+		synctest.Sleep(600 * time.Millisecond)
 		assert.Equal(t, before+1, b.consul.Count("PUT "+register))
 		assert.LessOrEqual(t, tries(), 3)
 	})

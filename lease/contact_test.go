@@ -3,6 +3,7 @@ package lease
 import (
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -15,13 +16,13 @@ import (
 func TestContactWithoutASession(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.On(simconsul.Only("/v1/session/create", simconsul.Answer(http.StatusForbidden, "text/plain", "Permission denied")))
-		sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		c := b.process.Contact()
 		require.Empty(t, c.Session)
 		require.NoError(t, c.Err)
 		require.ErrorContains(t, c.Refused, "Permission denied")
 		b.consul.On(nil)
-		sleep(20 * time.Second)
+		synctest.Sleep(20 * time.Second)
 		require.NoError(t, b.process.Contact().Refused)
 	})
 }
@@ -31,7 +32,7 @@ func TestContactWithoutASession(t *testing.T) {
 func TestContact(t *testing.T) {
 	bubble(t, func(b *instance) {
 		require.Equal(t, Contact{}, b.process.Contact(), "nothing has run yet")
-		sleep(20 * time.Second)
+		synctest.Sleep(20 * time.Second)
 		c := b.process.Contact()
 		require.NotEmpty(t, c.Node)
 		require.Equal(t, b.consul.Sessions()[0], c.Session)
@@ -43,7 +44,7 @@ func TestContact(t *testing.T) {
 
 		down := time.Now()
 		b.consul.On(simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader"))
-		sleep(15 * time.Second)
+		synctest.Sleep(15 * time.Second)
 		out := b.process.Contact()
 		require.Equal(t, c.Session, out.Session)
 		require.Less(t, out.Left, c.Left-9*time.Second, "the deadline stays where it is")
@@ -52,7 +53,7 @@ func TestContact(t *testing.T) {
 		require.ErrorContains(t, out.Err, "No cluster leader")
 		since := out.FailingSince
 
-		sleep(ttl)
+		synctest.Sleep(ttl)
 		out = b.process.Contact()
 		require.Empty(t, out.Session)
 		require.Zero(t, out.Left)
@@ -60,7 +61,7 @@ func TestContact(t *testing.T) {
 		require.Equal(t, since, out.FailingSince, "it is the first failure")
 
 		b.consul.On(nil)
-		sleep(20 * time.Second)
+		synctest.Sleep(20 * time.Second)
 		out = b.process.Contact()
 		require.NotEmpty(t, out.Session)
 		require.NotEqual(t, c.Session, out.Session)
@@ -72,12 +73,12 @@ func TestContact(t *testing.T) {
 func TestContactRemembersTheLastOutage(t *testing.T) {
 	for status, outage := range map[int]bool{http.StatusInternalServerError: true, http.StatusForbidden: false} {
 		bubble(t, func(b *instance) {
-			sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			b.answerAll(status)
-			sleep(20 * time.Second)
+			synctest.Sleep(20 * time.Second)
 			assert.Zero(t, b.process.Contact().LastOutage, "it has not ended")
 			b.answerAll(0)
-			sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			last := b.process.Contact().LastOutage
 			assert.Equal(t, outage, last.Until.Sub(last.From) > 10*time.Second, "%v", last)
 		})

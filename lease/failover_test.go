@@ -23,7 +23,7 @@ func TestAMemberPublishesFailover(t *testing.T) {
 			"h1: the cap is set":       {Name: vip, Failover: true, FailoverOff: "the cap is set"},
 		} {
 			b.contender(lock)
-			sleep(time.Second)
+			synctest.Sleep(time.Second)
 			s, _ := b.process.State()
 			require.Len(t, s.Interests(vip), 1)
 			if want == "" {
@@ -43,11 +43,11 @@ func TestAnswersWaitsForTheLeader(t *testing.T) {
 			defer cancel()
 			return k.Answers(ctx, k.Now())
 		}
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.True(t, answers())
 		_, changed := k.Outage()
 		b.answerAll(http.StatusInternalServerError)
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		receive(t, changed, "the outage")
 		failing, changed := k.Outage()
 		require.True(t, failing)
@@ -61,10 +61,10 @@ func TestAnswersWaitsForTheLeader(t *testing.T) {
 func TestAnUnansweredWriteIsAnOutage(t *testing.T) {
 	for status, want := range map[int]bool{http.StatusInternalServerError: true, http.StatusConflict: false} {
 		bubble(t, func(b *instance) {
-			sleep(time.Minute + time.Second/3)
+			synctest.Sleep(time.Minute + time.Second/3)
 			b.consul.On(simconsul.Only("/v1/txn", simconsul.Answer(status, "application/json", `{"Errors":[{"OpIndex":0,"What":"no"}]}`)))
 			b.contender(ours)
-			sleep(time.Millisecond)
+			synctest.Sleep(time.Millisecond)
 			assert.Equal(t, want, b.process.recentOutage())
 			b.consul.On(nil)
 		})
@@ -79,7 +79,7 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 		bubble(t, func(b *instance) {
 			b.consul.Put(lockKey, record, "")
 			b.drain("h1")
-			sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			b.process.contact.noteSevere(b.process.now())
 			lock, began := unfit(true), time.Now()
 			lock.Serving = true
@@ -113,7 +113,7 @@ func TestAnUnboundHolderTransfersToTheNodeThatServes(t *testing.T) {
 		servedBy, serving := ours, ours
 		servedBy.ServedBy, serving.Serving = "h2", true
 		b.contender(servedBy)
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Empty(t, ended, "h2 is no member yet")
 		o := b.second()
 		next := o.holdLock(serving)
@@ -131,13 +131,13 @@ func TestAnUnboundHolderTransfersToTheNodeThatServes(t *testing.T) {
 func TestAFreeLockIsLeftToTheNodeThatServes(t *testing.T) {
 	for serves, want := range map[time.Duration]time.Duration{5 * time.Second: 5 * time.Second, time.Minute: outageGrace} {
 		bubble(t, func(b *instance) {
-			sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			lock, began := ours, time.Now()
 			lock.ServedBy = "h2"
 			h := b.holdLock(lock)
 			c := b.contenders[vip]
 			defer time.AfterFunc(serves, func() { c.Set(ours) }).Stop()
-			sleep(time.Second)
+			synctest.Sleep(time.Second)
 			assert.Contains(t, c.Waiting(), "h2")
 			h.acquired()
 			assert.Equal(t, want, time.Since(began))
@@ -171,7 +171,7 @@ func TestAnotherHolderAfterAnOutage(t *testing.T) {
 			lock.Failover = tt.failover
 			h := b.holdLock(lock)
 			held := h.acquired()
-			sleep(time.Second)
+			synctest.Sleep(time.Second)
 			if tt.outage {
 				b.process.contact.noteRequest(context.DeadlineExceeded, b.process.now())
 			}

@@ -77,7 +77,7 @@ func TestAPauseInWhichTheLockWasLost(t *testing.T) {
 			}
 			return false
 		})
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		b.consul.Put(lockKey, "", "other")
 		b.asleep.Add(int64(2 * time.Second))
 		require.False(t, held.Certain())
@@ -114,7 +114,7 @@ func TestConfirmAsksIfItMust(t *testing.T) {
 		reads := b.consul.Count("GET /v1/kv/p/")
 		require.NoError(t, held.Confirm(context.Background(), held.Now()-time.Second))
 		assert.Equal(t, reads, b.consul.Count("GET /v1/kv/p/"), "it was acquired just now")
-		sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		require.NoError(t, held.Confirm(context.Background(), held.Now()-time.Second))
 		assert.Greater(t, b.consul.Count("GET /v1/kv/p/"), reads)
 		h.stops("done")
@@ -126,14 +126,14 @@ func TestConfirmIfBlind(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
 		held := h.acquired()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		lists := b.slowProofs()
 		require.NoError(t, held.ConfirmIfBlind(context.Background()))
 		assert.Zero(t, lists.Load(), "the watch works")
 
 		b.consul.On(simconsul.Answer(500, "text/plain", "No known Consul servers"))
 		b.consul.Put("p/other", "", "") // ends the query under way
-		sleep(100 * time.Millisecond)
+		synctest.Sleep(100 * time.Millisecond)
 		b.consul.Put(lockKey, "", "other")
 		time.AfterFunc(time.Second, func() { b.consul.On(nil) })
 		require.Error(t, held.ConfirmIfBlind(context.Background()))
@@ -170,15 +170,15 @@ func TestConfirmationsShareAListThatIsUnderWay(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
 		held := h.acquired()
-		sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		lists := b.slowProofs()
 		var confirming sync.WaitGroup
 		for range 5 {
 			confirming.Go(func() { assert.NoError(b.t, held.Confirm(b.t.Context(), held.Now()-time.Second)) })
-			sleep(10 * time.Millisecond)
+			synctest.Sleep(10 * time.Millisecond)
 		}
 		confirming.Wait()
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		assert.EqualValues(b.t, 1, lists.Load())
 		h.stops("done")
 	})
@@ -211,7 +211,7 @@ func TestAHandoverAmongManyKeysIsConfirmedByReadingOneKey(t *testing.T) {
 			return Result{}
 		})
 		assert.Equal(b.t, LockLost, end.Kind)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		require.NoError(b.t, o.stop())
 	})
 }

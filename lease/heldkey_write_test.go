@@ -92,10 +92,10 @@ func TestLateTransferIsIgnored(t *testing.T) {
 				return Result{Reason: <-fail}
 			})
 		}()
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		o := b.second()
 		next := o.holdLock(ours)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		// The release that follows finds no other member.
 		arrive := b.detainAnd(func() { b.consul.Put("p/"+ours.Name+"/pin", "h1", "") })
 		require.Empty(t, next.held)
@@ -140,7 +140,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 		require.Equal(t, why, end.Reason)
 		b.consul.Put(lockKey, `{"state":"held","node":"h2"}`, "other")
 		h := b.hold()
-		sleep(200 * time.Millisecond)
+		synctest.Sleep(200 * time.Millisecond)
 		assert.Empty(t, h.held, "only the old State shows it under our session")
 		b.consul.On(nil)
 		h.stops("done")
@@ -197,7 +197,7 @@ func TestServersWithAnotherHistory(t *testing.T) {
 
 		b.consul.Replace(20)
 		h = b.hold()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Len(t, h.held, 1)
 		h.stops("done")
 	})
@@ -209,7 +209,7 @@ func TestNoTransferToAnEndedSession(t *testing.T) {
 		// Consul keeps it for twice the TTL.
 		old := b.consul.Get("p/.members/h2").Session
 		b.consul.On(simconsul.Only("/v1/session/renew/"+old, func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }))
-		sleep(ttl + 5*time.Second)
+		synctest.Sleep(ttl + 5*time.Second)
 		b.consul.On(nil)
 		synctest.Wait()
 		member := b.consul.Get("p/.members/h2")
@@ -250,7 +250,7 @@ func TestNextContenderAndAnOldState(t *testing.T) {
 		h.stops("moved")
 		b.consul.Put(lockKey, `{"state":"held","node":"h2"}`, "other")
 		h = b.hold()
-		sleep(200 * time.Millisecond)
+		synctest.Sleep(200 * time.Millisecond)
 		assert.Empty(t, h.held, "only the old State shows it under our session")
 		b.consul.On(nil)
 		h.stops("done")
@@ -303,7 +303,7 @@ func TestADrainedOwnerKeepsALockThatItTookBack(t *testing.T) {
 		withDeadSuccessor(b, func(func()) { b.consul.Put("p/.drain/h1", "", "") }, func() {})
 		h := b.hold()
 		assert.Equal(t, []kv.Before{{Node: "h2", TTL: ttl.String()}}, h.acquired().Before)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		assert.Empty(t, h.lost, "the lock does not go to that host again")
 		h.stops("done")
 	})
@@ -344,6 +344,6 @@ func TestALockIsTakenBackBeforeTheWatchShowsItsTransfer(t *testing.T) {
 		}, func() {})
 		assert.Empty(t, b.consul.Get(lockKey).Session)
 		b.consul.On(nil)
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -24,7 +25,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[EndKind]int {
 			c := on.process.Contend(Lock{Name: strconv.Itoa(i)})
 			holding.Go(func() { ends <- c.Hold(ctx, serveUntilTheEnd).Kind })
 		}
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		return func() { on.process.Leave(); cancel(); holding.Wait() }
 	}
 	stop := holdAll(b)
@@ -37,7 +38,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[EndKind]int {
 		count[<-ends]++
 	}
 	b.consul.Delay(nil)
-	sleep(time.Second)
+	synctest.Sleep(time.Second)
 	stopSecond()
 	assert.NoError(b.t, o.stop())
 	return count

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -45,12 +46,12 @@ func TestPreempt(t *testing.T) {
 // Consul's leader dies during the preemption delay. A transfer now would leave the address without an owner.
 func TestPreemptWithoutALeader(t *testing.T) {
 	overtaken(t, patient(), func(b *instance, h, next *holdCall) {
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
 			return !strings.HasPrefix(r.URL.Path, "/v1/agent/") && noLeader(w, r)
 		})
-		sleep(12 * time.Second)
+		synctest.Sleep(12 * time.Second)
 		assert.Empty(t, h.lost)
 		b.consul.On(nil)
 		next.acquired()

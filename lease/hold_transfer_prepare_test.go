@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -50,7 +51,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 		"stopped":               {func(_ *instance, h *holdCall) { h.cancel(assert.AnError) }, false, Transferred, assert.AnError.Error()},
 		"stopped alone":         {func(_ *instance, h *holdCall) { h.cancel(assert.AnError) }, true, Stopped, assert.AnError.Error()},
 		"pinned to nobody":      {func(b *instance, _ *holdCall) { b.consul.Put(pinKey, kv.Nobody, "") }, false, Released, kv.ErrNobody.Error()},
-		"drained, then stopped": {func(b *instance, h *holdCall) { b.drain("h1"); sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, kv.ErrDrained.Error()},
+		"drained, then stopped": {func(b *instance, h *holdCall) { b.drain("h1"); synctest.Sleep(time.Second); h.cancel(assert.AnError) }, false, Transferred, kv.ErrDrained.Error()},
 	} {
 		for takes, want := range map[time.Duration]time.Duration{3 * time.Second: 3 * time.Second, time.Hour: 5 * time.Second} {
 			t.Run(name, func(t *testing.T) {
@@ -66,7 +67,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 							require.NoError(t, o.stop())
 						}()
 					}
-					sleep(5 * time.Second)
+					synctest.Sleep(5 * time.Second)
 					began := time.Now()
 					end.leave(b, h)
 					h.ends(end.kind)
@@ -85,7 +86,7 @@ func TestPrepareDoesNotDelayALoss(t *testing.T) {
 	p := &preparation{takes: time.Minute}
 	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *holdCall, _ *Held) {
 		b.drain("h1")
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		require.Equal(t, int32(1), p.calls.Load())
 		before := time.Since(b.start)
 		b.consul.Delete(lockKey)
@@ -143,7 +144,7 @@ func TestTransferIsCancelledDuringPrepare(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
 	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.drain("h1")
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		b.undrain("h1")
 		settle()
 		require.Empty(t, next.held)
@@ -158,12 +159,12 @@ func TestLeaderDiesDuringPrepare(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
 	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.drain("h1")
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
 			return !strings.HasPrefix(r.URL.Path, "/v1/agent/") && noLeader(w, r)
 		})
-		sleep(12 * time.Second)
+		synctest.Sleep(12 * time.Second)
 		require.Empty(t, h.lost, "the owner has stopped serving")
 		assert.Equal(t, int32(1), p.calls.Load(), "Prepare does not run again without a leader")
 		assert.Equal(t, int32(1), p.kept.Load())
@@ -182,7 +183,7 @@ func TestFailing(t *testing.T) {
 		assert.Empty(t, v.Members["h2"].Failing, "it holds nothing")
 		assert.Contains(t, v.Remarks(vip), "failing on h1: "+assert.AnError.Error())
 		b.contenders[vip].Set(ours)
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		v, _ = o.process.latest.Get()
 		assert.Empty(t, v.Members["h1"].Failing)
 		h.stops("done")
@@ -197,9 +198,9 @@ func TestPrepareWhileTheSuccessorChanges(t *testing.T) {
 		third, lesser := b.node("h3"), ours
 		lesser.Priority++
 		last := third.holdLock(lesser)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		b.drain("h1")
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		b.drain("h2")
 		h.ends(Transferred)
 		assert.Equal(t, int32(1), p.calls.Load())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -29,10 +30,10 @@ func stoppingFirst(t *testing.T, result Result, test func(end End, next *Held)) 
 				return result
 			})
 		}()
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		o := b.second()
 		next := o.holdLock(ours)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		b.process.Leave()
 		stop(errors.New("stopped by a test"))
 		end := <-ended
@@ -69,7 +70,7 @@ func besideSilentHost(t *testing.T, test func(b *instance, h *holdCall, join fun
 		join := func(node string, priority int) {
 			b.consul.Begin("of-"+node, sessionName)
 			b.consul.Put("p/.members/"+node, string(kv.Member{Node: node, VIPs: map[string]int{vip: priority}}.Encode()), "of-"+node)
-			sleep(time.Second)
+			synctest.Sleep(time.Second)
 		}
 		join("h9", 1)
 		test(b, h, join)
@@ -91,7 +92,7 @@ func TestStopFirstPassesOverASilentHost(t *testing.T) {
 	} {
 		besideSilentHost(t, func(b *instance, h *holdCall, join func(string, int)) {
 			b.drain("h1")
-			sleep(3 * time.Second)
+			synctest.Sleep(3 * time.Second)
 			require.Empty(t, h.lost, "nobody else can take it")
 			join(node, priority)
 			require.ErrorContains(t, h.ends(Transferred), "transferred to "+node)
@@ -104,7 +105,7 @@ func TestAStopDoesNotWaitForTheRecordOfASilentHost(t *testing.T) {
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
 		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool { return r.URL.Path == "/v1/txn" && noLeader(w, r) })
 		b.drain("h1")
-		sleep(100 * time.Millisecond)
+		synctest.Sleep(100 * time.Millisecond)
 		began := time.Now()
 		_ = h.release("stopped by a test")
 		assert.Less(t, time.Since(began), 3*time.Second)

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -26,12 +27,12 @@ func TestLoopsAreNotStuckInAnOutage(t *testing.T) {
 	var loops *liveness.Loops
 	bubbleWith(t, func(c *Config) { loops = liveness.New(); c.Loops = loops }, func(b *instance) {
 		for range 10 {
-			sleep(time.Minute)
+			synctest.Sleep(time.Minute)
 			require.Empty(t, stuck(loops))
 		}
 		b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool { <-r.Context().Done(); return true })
 		for range 100 {
-			sleep(11 * time.Second)
+			synctest.Sleep(11 * time.Second)
 			require.Empty(t, stuck(loops), "Consul is silent")
 		}
 		b.consul.On(nil)
@@ -46,10 +47,10 @@ func TestTheRenewalIsStuck(t *testing.T) {
 		c.Loops, c.Renewed = loops, func(time.Duration) { <-release }
 	}
 	bubbleWith(t, stuckRenewal, func(*instance) {
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Equal(t, []string{"session"}, stuck(loops))
 		close(release)
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		require.Empty(t, stuck(loops))
 	})
 }
@@ -75,15 +76,15 @@ func TestTheWatchIsStuck(t *testing.T) {
 		c.Loops, c.Logger = loops, hclog.New(&hclog.LoggerOptions{Output: out})
 	}
 	bubbleWith(t, stuckLog, func(b *instance) {
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Empty(t, stuck(loops))
 		out.full.Store(true)
 		b.consul.On(simconsul.Only("/v1/kv/p/", simconsul.Answer(http.StatusInternalServerError, "text/plain", "")))
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Equal(t, []string{"watch"}, stuck(loops))
 		b.consul.On(nil)
 		close(out.release)
-		sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		require.Empty(t, stuck(loops))
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -50,7 +51,7 @@ func TestRefusedMoveKeepsTheLock(t *testing.T) {
 			return strings.Contains(body(r), lockKey) && refuse(w, r)
 		}))
 		b.consul.Put(requestKey, "h1 to h2", "")
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		b.consul.On(nil)
 		assert.Nil(t, b.consul.Get(requestKey), "the request was accepted")
 		assert.Empty(t, h.lost)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -56,7 +57,7 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 				h.acquired()
 				o := b.second()
 				end := o.contendUnserved(lock)
-				sleep(5 * time.Second)
+				synctest.Sleep(5 * time.Second)
 
 				if tt.early {
 					end(tt.why)
@@ -66,7 +67,7 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 				h.ends(Transferred)
 				b.contendUnserved(lock)(kv.ErrServiceLeft)
 				b.close(vip)
-				sleep(10 * time.Millisecond)
+				synctest.Sleep(10 * time.Millisecond)
 				require.Equal(b.t, "h2", b.record().Node)
 				if tt.why == nil {
 					b.consul.Destroy(b.consul.Get(lockKey).Session)
@@ -79,7 +80,7 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 					o.process.Leave()
 				}
 				o.close(vip)
-				sleep(5 * time.Second)
+				synctest.Sleep(5 * time.Second)
 
 				keys, _ := b.process.State()
 				r := keys.Locks[vip].Record
@@ -115,10 +116,10 @@ func TestAServiceLeavesAFreeLock(t *testing.T) {
 					o.contender(lock)
 				}
 				end := b.contendUnserved(lock)
-				sleep(5 * time.Second)
+				synctest.Sleep(5 * time.Second)
 				end(tt.why)
 				b.close(vip)
-				sleep(2 * departureLasts)
+				synctest.Sleep(2 * departureLasts)
 
 				r := b.record()
 				assert.Empty(b.t, b.consul.Get(lockKey).Session)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -176,7 +177,7 @@ func TestNoRestartAfterTheConsulAgentHasChanged(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				running.Go(func() { assert.NoError(t, k.Run(ctx)) })
-				sleep(time.Second)
+				synctest.Sleep(time.Second)
 				f.On(agentIs("h1", test.id, test.addr))
 				k.Rest(ctx)
 				require.ErrorIs(t, k.AnnounceRestart(ctx, true), test.want)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -19,7 +20,7 @@ func TestOrphanedLockIsReleased(t *testing.T) {
 		h.acquired()
 		session := b.consul.Get(lockKey).Session
 		b.consul.Put("p/10.77.0.101/.lock", `{"state":"handover","from":"h2","node":"h1","mac":"02:00:00:00:00:02"}`, session)
-		sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		p := b.consul.Get("p/10.77.0.101/.lock")
 		assert.Empty(t, p.Session)
 		r := kv.ParseRecord(p.Value)
@@ -42,12 +43,12 @@ func TestAnOrphanThatIsWantedAgain(t *testing.T) {
 		})
 		session := b.consul.Get(lockKey).Session
 		b.consul.Put("p/10.77.0.101/.lock", `{"state":"handover","from":"h2","node":"h1","mac":"02:00:00:00:00:02"}`, session)
-		sleep(orphanInterval + 100*time.Millisecond)
+		synctest.Sleep(orphanInterval + 100*time.Millisecond)
 		again := ours
 		again.Name = "10.77.0.101"
 		next := b.holdLock(again)
 		next.acquired()
-		sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		assert.Empty(t, next.lost)
 		b.consul.On(nil)
 		next.stops("done")
@@ -65,7 +66,7 @@ func TestManyOrphansAreOneLine(t *testing.T) {
 		for i := range 300 {
 			b.consul.Put(fmt.Sprintf("p/10.78.%d.%d/.lock", i/256, i%256), "", session)
 		}
-		sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		assert.Empty(t, b.consul.Get("p/10.78.1.43/.lock").Session)
 		h.stops("done")
 	})
@@ -90,10 +91,10 @@ func TestKeysOfFormerMembersAreRemoved(t *testing.T) {
 		late := enroll(201)
 		h := b.hold()
 		h.acquired()
-		sleep(formerRounds*formerRound - joinWaitLimit)
+		synctest.Sleep(formerRounds*formerRound - joinWaitLimit)
 		assert.NotNil(t, b.consul.Get(key(0)), "it may be starting again")
 		b.consul.Destroy(late)
-		sleep(formerRound + 2*joinWaitLimit)
+		synctest.Sleep(formerRound + 2*joinWaitLimit)
 		assert.NotNil(t, b.consul.Get(key(201)), "it may have lost Consul only for a moment")
 		for i := range 200 {
 			assert.Nil(t, b.consul.Get(key(i)))
@@ -108,19 +109,19 @@ func TestWhatDelaysForgettingAMember(t *testing.T) {
 		"it is heard": func(b *instance) { b.process.Heard("spot") },
 		"an outage": func(b *instance) {
 			b.answerAll(http.StatusInternalServerError)
-			sleep(5 * time.Second)
+			synctest.Sleep(5 * time.Second)
 			b.consul.On(nil)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				formerAfter := func(d time.Duration) map[string]kv.Former {
-					sleep(d)
+					synctest.Sleep(d)
 					s, _ := b.process.State()
 					return s.Former
 				}
 				b.consul.Put("p/.members/spot", `{}`, "")
-				sleep(formerRounds / 2 * formerRound)
+				synctest.Sleep(formerRounds / 2 * formerRound)
 				b.consul.Delete("p/.members/spot") // as an older member does
 				event(b)
 				assert.Contains(t, formerAfter((formerRounds-1)*formerRound), "spot")

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -72,7 +73,7 @@ func TestASessionAlthoughConsulIsSlow(t *testing.T) {
 				})
 				b := on(t, a, slow.checkTTL)
 				h := b.hold()
-				sleep(3 * time.Minute)
+				synctest.Sleep(3 * time.Minute)
 				assert.Len(t, h.held, 1)
 				assert.Empty(t, h.lost)
 				a.SetFate(nil)
@@ -91,10 +92,10 @@ func TestTheReportOfTheCheckIsLost(t *testing.T) {
 			b := on(t, a, 5*time.Second)
 			h := b.hold()
 			h.acquired()
-			sleep(10*time.Second + 100*time.Millisecond)
+			synctest.Sleep(10*time.Second + 100*time.Millisecond)
 			assert.NoError(t, a.Client(nil).Agent().UpdateTTL("s-h1", "", "critical"))
 			for range 100 {
-				sleep(time.Millisecond)
+				synctest.Sleep(time.Millisecond)
 				if c.CheckStatus("h1", "s-h1") == "critical" {
 					break
 				}
@@ -121,7 +122,7 @@ func TestALostLockThatCannotBeReleased(t *testing.T) {
 		h.acquired()
 		o := on(t, c.Agent("h2"), 5*time.Second)
 		next := o.hold()
-		sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		token := simconsul.FullToken()
 		token.Keys = nil
 		c.SetToken("h1", token)
@@ -147,11 +148,11 @@ func TestATransferDelayedByAFrozenConsulAgent(t *testing.T) {
 		h := b.hold()
 		h.acquired().Bound(0)
 		next := o.hold()
-		sleep(10 * time.Second)
+		synctest.Sleep(10 * time.Second)
 		c.Agent("h2").Freeze()
 		h.stops("done")
 		require.Equal(t, Transferred, h.ended.Kind)
-		sleep(2 * time.Second)
+		synctest.Sleep(2 * time.Second)
 		require.NoError(t, c.Delete(lockKey))
 		other, err := c.CreateSession(simconsul.Session{Node: "h1", Name: "other"})
 		require.NoError(t, err)
@@ -170,7 +171,7 @@ func TestATransferDelayedByAFrozenConsulAgent(t *testing.T) {
 
 func TestAllSessionsAreDestroyed(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
-		sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
+		synctest.Sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
 		began := time.Now()
 		b.consul.Destroy(b.consul.Sessions()...)
 		h.ends(SessionLost)
@@ -183,16 +184,16 @@ func TestAllSessionsAreDestroyed(t *testing.T) {
 // The session of a standby ends while the lock is being acquired under it.
 func TestALockOfAnEndedSession(t *testing.T) {
 	bubble(t, func(b *instance) {
-		sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		b.consul.Delay(func(r *http.Request) {
 			if r.URL.Path == "/v1/txn" && strings.Contains(body(r), "check-not-exists") {
 				time.Sleep(4 * time.Second)
 			}
 		})
 		h := b.hold()
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		b.consul.Destroy(b.consul.Sessions()[0])
-		sleep(20 * time.Second)
+		synctest.Sleep(20 * time.Second)
 		assert.Empty(t, h.lost)
 		b.consul.Delay(nil)
 		h.stops("done")

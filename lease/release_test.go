@@ -42,7 +42,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 
 		// The request takes effect once, and the previous owner contends again.
 		again := b.hold()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Empty(t, next.lost)
 		next.stops("stopped")
 		again.acquired()
@@ -53,7 +53,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 func TestReleaseRequestForAnotherNode(t *testing.T) {
 	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
 		b.consul.Put(requestKey, "h2", "")
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		assert.Empty(t, h.lost)
 		assert.NotNil(t, b.consul.Get(requestKey), "its writer withdraws it")
 		b.consul.Delete(requestKey)
@@ -75,7 +75,7 @@ func TestReleaseRequestWithoutSuccessor(t *testing.T) {
 		assert.Contains(t, kv.ParseRecord(p.Value).Reason, "requested")
 
 		h = b.hold()
-		sleep(holdOffTime - time.Millisecond)
+		synctest.Sleep(holdOffTime - time.Millisecond)
 		assert.Empty(t, h.held)
 		assert.NotContains(t, string(b.consul.Get("p/.members/h1").Value), vip, "the member entry does not offer it")
 		h.acquired()
@@ -98,9 +98,9 @@ func heldOff(b *instance) *holdCall {
 func TestHoldOffLeavesTheLockToAnotherProgram(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := heldOff(b)
-		sleep(3 * time.Second)
+		synctest.Sleep(3 * time.Second)
 		b.foreign()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Empty(t, h.held)
 		b.consul.Destroy("foreign")
 		ended := time.Now()
@@ -116,7 +116,7 @@ func TestHoldOffEndsWhilePinned(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := heldOff(b)
 		b.consul.Put(pinKey, "h9", "")
-		sleep(holdOffTime + time.Second)
+		synctest.Sleep(holdOffTime + time.Second)
 		assert.Contains(t, string(b.consul.Get("p/.members/h1").Value), vip)
 		h.stops("done")
 	})
@@ -130,7 +130,7 @@ func TestHoldOffDelaysNoOtherMember(t *testing.T) {
 		high := ours
 		high.Priority = 900
 		next := o.holdLock(high)
-		sleep(5 * time.Second)
+		synctest.Sleep(5 * time.Second)
 		require.Len(t, next.held, 1)
 
 		// The transfer was sent before h1 began its hold-off.
@@ -166,7 +166,7 @@ func TestRequestIsWithdrawn(t *testing.T) {
 			return false
 		}))
 		b.consul.Put(requestKey, "h1", "")
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		assert.Equal(t, int32(1), claims.Load())
 		assert.Empty(t, h.lost)
 
@@ -202,7 +202,7 @@ func TestAcceptWithoutAnAnswer(t *testing.T) {
 					return false
 				}))
 				b.consul.Put(requestKey, "h1", "")
-				sleep(time.Minute)
+				synctest.Sleep(time.Minute)
 				b.consul.On(nil)
 				assert.Nil(t, b.consul.Get(requestKey))
 				if happened {
@@ -244,11 +244,11 @@ func TestPinnedToNobody(t *testing.T) {
 		assert.Empty(t, b.consul.Get(lockKey).Session)
 
 		h = b.hold()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		b.foreign()
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		b.consul.Destroy("foreign")
-		sleep(time.Minute)
+		synctest.Sleep(time.Minute)
 		require.Empty(t, h.held)
 		require.Empty(t, next.held)
 
@@ -307,14 +307,14 @@ func TestHoldOffEndsWithAnotherOwner(t *testing.T) {
 	bubble(t, func(b *instance) {
 		h := b.hold()
 		h.acquired()
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		b.consul.Put("p/"+vip+"/release", "h1", "")
 		h.ends(Released)
 		h = b.hold()
 		o := b.second()
 		next := o.hold()
 		next.acquired()
-		sleep(time.Second)
+		synctest.Sleep(time.Second)
 		began := time.Now()
 		next.release("stopped")
 		h.acquired()

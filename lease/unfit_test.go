@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -20,7 +21,7 @@ func unfit(release bool) Lock {
 	return lock
 }
 
-func settle() { sleep(time.Minute) }
+func settle() { synctest.Sleep(time.Minute) }
 
 func TestUnfitOwnerTransfers(t *testing.T) {
 	for _, release := range []bool{false, true} {
@@ -78,7 +79,7 @@ func TestARecoveredOwnerStaysBeforeItsMemberKeySaysSo(t *testing.T) {
 		})
 		b.contenders[vip].Set(ours)
 		o.contenders[vip].Set(ours)
-		sleep(time.Second / 2)
+		synctest.Sleep(time.Second / 2)
 		v, _ := b.process.latest.Get()
 		require.True(t, v.Members["h1"].IsUnfit(vip) && !v.Members["h2"].IsUnfit(vip), "the keys show only the other member as fit")
 		settle()

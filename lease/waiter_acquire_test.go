@@ -23,7 +23,7 @@ const busyFor = 3 * time.Second
 // occupy has other writes occupy both connections, and counts the transactions that write the lock.
 func (b *instance) occupy() (writes *atomic.Int64) {
 	b.contender(ours)
-	sleep(10 * time.Second) // the start is over
+	synctest.Sleep(10 * time.Second) // the start is over
 	writes = new(atomic.Int64)
 	b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 		switch {
@@ -46,9 +46,9 @@ func TestAnObsoleteAcquisitionIsNotSent(t *testing.T) {
 	bubble(t, func(b *instance) {
 		writes := b.occupy()
 		h := b.hold()
-		sleep(busyFor / 2)
+		synctest.Sleep(busyFor / 2)
 		b.foreign()
-		sleep(busyFor)
+		synctest.Sleep(busyFor)
 		assert.Zero(t, writes.Load())
 		b.consul.Destroy("foreign")
 		h.acquired()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -36,7 +37,7 @@ func TestAMemberJoinsDuringAConflict(t *testing.T) {
 				}()
 				standby := owner.node("h3")
 				last := standby.holdLock(with(30))
-				sleep(time.Until(release.Add(joins)))
+				synctest.Sleep(time.Until(release.Add(joins)))
 				joiner := owner.node("h2")
 				next := joiner.holdLock(with(20))
 				select {
@@ -44,7 +45,7 @@ func TestAMemberJoinsDuringAConflict(t *testing.T) {
 				case <-last.held:
 				}
 				assert.Less(owner.t, time.Since(release), max(exit, joins)+time.Millisecond, "the time without a holder")
-				sleep(time.Second)
+				synctest.Sleep(time.Second)
 				_, _ = next.release("done"), last.release("done")
 				require.NoError(owner.t, errors.Join(joiner.stop(), standby.stop()))
 			})

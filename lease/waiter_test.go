@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -32,7 +33,7 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
 				b.process.Contend(ours) // else a lock under the session would be an orphan
-				sleep(2 * time.Second)
+				synctest.Sleep(2 * time.Second)
 				r := kv.Record{State: test.state, Node: "h2"}
 				if test.state == kv.RecordHandover {
 					r.From, r.Node, r.Session = "h2", "h1", b.session("h1")
@@ -45,10 +46,10 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 					snapshot := b.consul.Snapshot()
 					b.consul.Advance(100)
 					b.consul.Put(lockKey, `{"state":"held","node":"h3"}`, "")
-					sleep(time.Second)
+					synctest.Sleep(time.Second)
 					require.NoError(t, b.consul.Restore(snapshot))
 				}
-				sleep(time.Second)
+				synctest.Sleep(time.Second)
 				h := b.hold()
 				held := h.acquired()
 				assert.Equal(t, test.want, held.Before)
@@ -64,7 +65,7 @@ func TestAVacantLockIsNotServedBeforeItIsBound(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Put(lockKey, `{"state":"released","node":"h2","at":"1999-01-01T00:00:00Z"}`, "")
 		served := func() string {
-			sleep(time.Second)
+			synctest.Sleep(time.Second)
 			s, _ := b.process.State()
 			return s.ServedBy(vip)
 		}

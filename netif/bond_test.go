@@ -118,10 +118,10 @@ func newBridgeOnVLANOnBond(t *testing.T, mode netlink.BondMode) {
 		require.NoError(t, netlink.LinkSetDown(linkNamed(t, port)))
 		require.NoError(t, netlink.LinkSetMaster(linkNamed(t, port), bond))
 	}
-	bridge := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}
+	bridge := &netlink.Bridge{Name: "br0"}
 	require.NoError(t, netlink.LinkAdd(bridge))
 	requireOrSkip(t, netlink.LinkAdd(&netlink.Vlan{
-		LinkAttrs: netlink.LinkAttrs{Name: "bond0.5", ParentIndex: bond.Index, MasterIndex: bridge.Index}, VlanId: 5,
+		Name: "bond0.5", ParentIndex: bond.Index, MasterIndex: bridge.Index, VlanId: 5,
 	}))
 	for _, name := range []string{"bond0", "bond0.5", "br0"} {
 		setUp(t, name)

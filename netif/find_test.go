@@ -142,7 +142,7 @@ func TestPortOfABridge(t *testing.T) {
 	newNetns(t)
 	newVeth(t, "eth0", "peer0")
 	operatorAdds(t, "eth0", "10.77.0.1/16")
-	require.NoError(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}))
+	require.NoError(t, netlink.LinkAdd(&netlink.Bridge{Name: "br0"}))
 	h := newHost(t)
 	events := watch(t, h)
 	awaitLink(t, events, "eth0", isUp)

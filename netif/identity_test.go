@@ -142,8 +142,7 @@ func TestIdentityMACs(t *testing.T) {
 	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")
 	newVeth(t, "eth1", "peer1")
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{
-		LinkAttrs: netlink.LinkAttrs{Name: "mv0", ParentIndex: eth0},
-		Mode:      netlink.MACVLAN_MODE_BRIDGE,
+		Name: "mv0", ParentIndex: eth0, Mode: netlink.MACVLAN_MODE_BRIDGE,
 	}))
 	mv0 := linkNamed(t, "mv0").Attrs().Index
 	require.Equal(t, []net.HardwareAddr{macOf(t, "mv0"), macOf(t, "eth0")}, identity(t, h, mv0).MACs)
@@ -163,9 +162,7 @@ func TestIdentityMACsOfBridge(t *testing.T) {
 	h := newHost(t)
 	newVeth(t, "eth0", "peer0")
 	newVeth(t, "eth1", "peer1")
-	require.NoError(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{
-		Name: "br0", HardwareAddr: parseMAC(t, "02:00:00:00:00:01"),
-	}}))
+	require.NoError(t, netlink.LinkAdd(&netlink.Bridge{Name: "br0", HardwareAddr: parseMAC(t, "02:00:00:00:00:01")}))
 	for _, port := range []string{"eth0", "eth1"} {
 		require.NoError(t, netlink.LinkSetMaster(linkNamed(t, port), linkNamed(t, "br0")))
 	}
@@ -181,8 +178,7 @@ func TestIdentityMACsOfVLAN(t *testing.T) {
 	newNetns(t)
 	h, eth0 := newHost(t), newVeth(t, "eth0", "peer0")
 	requireOrSkip(t, netlink.LinkAdd(&netlink.Vlan{
-		LinkAttrs: netlink.LinkAttrs{Name: "eth0.7", ParentIndex: eth0, HardwareAddr: parseMAC(t, "02:00:00:00:00:07")},
-		VlanId:    7,
+		Name: "eth0.7", ParentIndex: eth0, HardwareAddr: parseMAC(t, "02:00:00:00:00:07"), VlanId: 7,
 	}))
 	vlan := linkNamed(t, "eth0.7").Attrs().Index
 	require.Equal(t, []net.HardwareAddr{parseMAC(t, "02:00:00:00:00:07"), macOf(t, "eth0")}, identity(t, h, vlan).MACs)

@@ -16,8 +16,7 @@ func TestOwn(t *testing.T) {
 	newVeth(t, "eth0", "peer0")
 	h := newHost(t)
 	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{
-		LinkAttrs: netlink.LinkAttrs{Name: "mv0", ParentIndex: linkNamed(t, "eth0").Attrs().Index},
-		Mode:      netlink.MACVLAN_MODE_BRIDGE,
+		Name: "mv0", ParentIndex: linkNamed(t, "eth0").Attrs().Index, Mode: netlink.MACVLAN_MODE_BRIDGE,
 	}))
 	own := func(m net.HardwareAddr) bool {
 		t.Helper()

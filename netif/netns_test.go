@@ -47,8 +47,8 @@ func newHost(t testing.TB) *Host {
 func newVeth(t testing.TB, name, peer string) int {
 	t.Helper()
 	require.NoError(t, netlink.LinkAdd(&netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: name},
-		PeerName:  peer,
+		Name:     name,
+		PeerName: peer,
 	}))
 	setUp(t, name)
 	setUp(t, peer)

@@ -48,7 +48,7 @@ func newAddr(index int, p netip.Prefix, tag tagAttr, seconds uint32, flags int) 
 		preferred = 0
 	}
 
-	lifetimes := nl.IfaCacheInfo{IfaCacheinfo: unix.IfaCacheinfo{Valid: seconds, Prefered: preferred}}
+	lifetimes := nl.IfaCacheInfo{Valid: seconds, Prefered: preferred}
 	req.add(msg)
 	addLocal(&req, p.Addr())
 	req.add(nl.NewRtAttr(unix.IFA_CACHEINFO, lifetimes.Serialize()))

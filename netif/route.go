@@ -60,7 +60,7 @@ func (h *Host) routesOnce(family int) func() ([]route, error) {
 // before 4.20 lists those of other interfaces too.
 func (h *Host) routes(ifindex, family int, wanted func(bits int) bool) ([]route, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
-	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: uint8(family), Type: unix.RTN_UNICAST}})
+	req.AddData(&nl.RtMsg{Family: uint8(family), Type: unix.RTN_UNICAST})
 	// Without strict checking the kernel ignores both conditions and lists all routes.
 	if ifindex != anyInterface {
 		req.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(ifindex))))

@@ -102,7 +102,7 @@ func TestWatchLinks(t *testing.T) {
 func TestWatchLeavingABridgeRemovesNoLink(t *testing.T) {
 	newNetns(t)
 	newVeth(t, "eth0", "peer0")
-	require.NoError(t, netlink.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}))
+	require.NoError(t, netlink.LinkAdd(&netlink.Bridge{Name: "br0"}))
 	h := newHost(t)
 	events := watch(t, h)
 	awaitLink(t, events, "eth0", isUp)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -69,9 +70,9 @@ func checkExit(e lab.Exit, output string) []string {
 
 // loggedReason returns the last reason in a log.
 func loggedReason(entries []lab.Entry) string {
-	for i := len(entries) - 1; i >= 0; i-- {
-		if r := entries[i].Get("reason"); r != "" {
-			return entries[i].Message() + ": " + r
+	for _, entry := range slices.Backward(entries) {
+		if r := entry.Get("reason"); r != "" {
+			return entry.Message() + ": " + r
 		}
 	}
 	return "no reason logged"

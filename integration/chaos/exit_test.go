@@ -12,7 +12,7 @@ import (
 )
 
 func TestWatchdogIsAViolation(t *testing.T) {
-	stuck := lab.Exit{Actions: lab.Actions{Killed: true}, Code: exitKilled, Stuck: errors.New("stuck")}
+	stuck := lab.Exit{Killed: true, Code: exitKilled, Stuck: errors.New("stuck")}
 	require.Equal(t, []string{"stuck"}, checkExit(stuck, ""))
 }
 

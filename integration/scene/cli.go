@@ -39,8 +39,7 @@ func (cli CLI) command(args []string) lab.Command {
 func (cli CLI) Run(h *lab.Host, args ...string) Result {
 	cli.s.T.Helper()
 	out, err := h.Run(cli.s.T.Context(), cli.command(args))
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		r := Result{exit.ExitCode(), string(out), err.Error()}
 		cli.s.False(r.crashed(), r.Stderr)
 		return r

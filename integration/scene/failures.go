@@ -41,7 +41,7 @@ func summary(message string) string {
 		}
 		parts[message[at[2]:at[3]]] = message[at[1]:end]
 	}
-	for _, line := range strings.Fields(parts["Error Trace"]) { // the innermost call first
+	for line := range strings.FieldsSeq(parts["Error Trace"]) { // the innermost call first
 		if place == "" || strings.Contains(line, "_test.go:") { // a cleanup has no test in its trace
 			place = fmt.Sprintf(" (%s)", filepath.Base(line))
 		}

@@ -172,7 +172,7 @@ hook "fails" {
 		text, err := os.ReadFile(pids(h))
 		s.NoError(err)
 		s.Len(strings.Fields(string(text)), 2)
-		for _, pid := range strings.Fields(string(text)) {
+		for pid := range strings.FieldsSeq(string(text)) {
 			s.Await(scene.Expect("the end of the hook's child "+pid, func() error {
 				stat, err := os.ReadFile("/proc/" + pid + "/stat")
 				if err == nil && !strings.Contains(string(stat), ") Z ") { // its new parent may take no notice

@@ -81,7 +81,7 @@ func parseNumbers(text string) (numbers []int, err error) {
 	if text == "" {
 		return allFaults(), nil
 	}
-	for _, s := range strings.Split(text, ",") {
+	for s := range strings.SplitSeq(text, ",") {
 		n, err := strconv.Atoi(s)
 		if err != nil {
 			return nil, err

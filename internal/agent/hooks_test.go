@@ -32,8 +32,7 @@ func TestUnboundAddress(t *testing.T) {
 		} {
 			h.events <- e
 		}
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		assert.NoError(t, h.ineligible("10.0.0.1"))
 		require.ErrorIs(t, h.ineligible("10.0.0.2"), link.ErrDown)
 
@@ -55,15 +54,13 @@ func TestHooksOfFitness(t *testing.T) {
 	f := &fakeServices{unfit: map[string]string{"web": "no disk"}, asked: map[string]int{}}
 	const checks = `check "web" { service = "web" }`
 	runFakeHost(t, fixture.Config(t, checks, `10.0.0.1 require = ["web"]`, "10.0.0.2"), withServices(f), func(h *fakeHost) {
-		time.Sleep(500 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(500 * time.Millisecond)
 		assert.Equal(t, []string{"unfit 10.0.0.1 eth0: check web: no disk"}, h.hooks.Texts())
 		f.set("web", "no memory") // is the same state for another reason
 		time.Sleep(2 * time.Second)
 		assert.Empty(t, h.hooks.Texts())
 		f.set("web", "")
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		assert.Equal(t, []string{"fit 10.0.0.1 eth0: all checks succeed"}, h.hooks.Texts())
 		h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2")
 		time.Sleep(2 * time.Second)

@@ -27,8 +27,7 @@ func (h *fakeHost) setKeys(keys *kv.State, inLine map[string]int) {
 	h.mu.Unlock()
 	h.keys.Set(keys)
 	synctest.Wait()
-	time.Sleep(lineDebounce)
-	synctest.Wait()
+	synctest.Sleep(lineDebounce)
 }
 
 // lockOf returns how the host contends for an address.
@@ -49,8 +48,7 @@ func TestHostCheckOnAnInterfaceOpenedAnew(t *testing.T) {
 		require.Len(t, before, 1)
 		h.since(func() { h.reload <- fixture.Config(t, "", other) })
 		h.since(func() { h.reload <- fixture.Config(t, "", "10.0.0.1", other) })
-		time.Sleep(lineDebounce)
-		synctest.Wait()
+		synctest.Sleep(lineDebounce)
 		after := h.checks.Running()
 		require.Len(t, after, 1)
 		assert.NotSame(t, before[0], after[0])
@@ -79,16 +77,14 @@ func TestADeadHostLosesItsAddresses(t *testing.T) {
 func TestLoopSeesKeysThatChangeWhileItIsBusy(t *testing.T) {
 	const vip = "10.0.0.1"
 	runFakeHost(t, fixture.Config(t, "", vip), onSegment, func(h *fakeHost) {
-		time.Sleep(lineDebounce) // the checks of the start are over
-		synctest.Wait()
+		synctest.Sleep(lineDebounce) // the checks of the start are over
 		h.mu.Lock()
 		h.inLine = map[string]int{vip: 0}
 		h.mu.Unlock()
 		h.onPrioritize = func() { h.keys.Set(fixture.OwnedBy(fixture.OwnerHost, "s2", 5, vip)) }
 		h.priority <- 1
 		synctest.Wait()
-		time.Sleep(lineDebounce)
-		synctest.Wait()
+		synctest.Sleep(lineDebounce)
 		assert.Len(t, h.checks.Running(), 1)
 	})
 }

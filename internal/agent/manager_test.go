@@ -118,8 +118,7 @@ func TestServiceManagerWatchdog(t *testing.T) {
 		m.take()
 		time.Sleep(time.Minute)
 		require.NotContains(t, m.take(), "WATCHDOG=1")
-		time.Sleep(5 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Minute)
 		require.Contains(t, m.take(), "WATCHDOG=1")
 	})
 }
@@ -130,8 +129,7 @@ func TestServiceManagerDoesNotRead(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), func(h *fakeHost) { h.manager = daemon.ServiceManager{Notify: unread} }, func(h *fakeHost) {
 		time.Sleep(time.Minute)
 		h.stop(errTest)
-		time.Sleep(daemon.FlushTimeout)
-		synctest.Wait()
+		synctest.Sleep(daemon.FlushTimeout)
 		require.NotEmpty(t, h.result, "the agent has not ended")
 	})
 }

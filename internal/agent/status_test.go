@@ -224,8 +224,7 @@ func TestViewsAgree(t *testing.T) {
 			h.keys.Set(fixture.KeysWith(map[string][2]string{"p/.members/h1": {`{"node":"h1","vips":{"10.0.0.1":100}}`, "s1"}}))
 		}
 		runFakeHost(t, fixture.Config(t, twoChecks, addr+" "+test.lines), prepare, func(h *fakeHost) {
-			time.Sleep(time.Minute)
-			synctest.Wait()
+			synctest.Sleep(time.Minute)
 			lock := h.lock(addr)
 			require.Equal(t, test.unfit, printable.Error(lock.Unfit), name)
 			require.Equal(t, test.eligible, lock.Ineligible == nil && (lock.Unfit == nil || !lock.UnfitIneligible), name)

@@ -47,13 +47,13 @@ func TestProbeOnNoInterface(t *testing.T) {
 
 // results are two addresses: one has two owners, nobody has the other.
 func results() []probe.Result {
-	first := probe.Found{Target: probe.Target{Addr: netip.MustParseAddr("10.77.0.1"), Interface: "eth0"}}
+	first := probe.Found{Addr: netip.MustParseAddr("10.77.0.1"), Interface: "eth0"}
 	return []probe.Result{
 		{Found: first, Problems: []probe.Problem{probe.TwoOwners}, Stations: []probe.Station{
 			{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Delay: 250 * time.Microsecond, Direct: true},
 			{MAC: net.HardwareAddr{2, 0, 0, 0, 0, 2}, Delay: 3 * time.Millisecond},
 		}},
-		{Found: probe.Found{Target: probe.Target{Addr: netip.MustParseAddr("fd77::1")}}, Problems: []probe.Problem{probe.Silence}},
+		{Addr: netip.MustParseAddr("fd77::1"), Problems: []probe.Problem{probe.Silence}},
 	}
 }
 

@@ -86,7 +86,7 @@ func (d *drain) done(s *kv.State) bool {
 			done = false
 		case d.held[vip], waited && s.ServedBy(vip) != "":
 			d.held[vip] = false
-			d.moved = append(d.moved, command{target: target{name: vip, vip: vip}, began: d.began, from: d.node}.outcome(s))
+			d.moved = append(d.moved, command{name: vip, vip: vip, began: d.began, from: d.node}.outcome(s))
 		}
 	}
 	return done

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/google/go-containerregistry/pkg/v1"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
@@ -26,7 +26,7 @@ func (r release) image(programs []program, notices []byte) ([]byte, error) {
 			return nil, err
 		}
 		platform := &v1.Platform{OS: "linux", Architecture: p.arch, Variant: p.variant()}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: platform}})
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Platform: platform})
 		d, err := r.dockerImage(p, img)
 		if err != nil {
 			return nil, err
@@ -35,10 +35,10 @@ func (r release) image(programs []program, notices []byte) ([]byte, error) {
 	}
 	// One entry is one image for `docker load`, `podman load` and `skopeo copy`, whatever is in it.
 	// They take its name from the first annotation.
-	top := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Descriptor: v1.Descriptor{Annotations: map[string]string{
+	top := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Annotations: map[string]string{
 		"io.containerd.image.name":          "docker.io/library/consul-vip:" + r.version,
 		"org.opencontainers.image.ref.name": r.version,
-	}}})
+	}})
 	return r.layout(top, old)
 }
 

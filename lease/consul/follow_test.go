@@ -340,7 +340,7 @@ func TestAnIndexBelowOurLastWriteShowsARestore(t *testing.T) {
 	f := follower{client: &Client{writer: &writer{}}, keys: kv.NewKeys("p")}
 	f.client.writer.wrote(160)
 	f.client.writer.wrote(150)
-	list := listResult{List: kv.List{Index: 165}}
+	list := listResult{Index: 165}
 	first := f.toState(list, 0, 160)
 	require.EqualValues(t, 0, first.History)
 	f.client.writer.wrote(166)
@@ -356,7 +356,7 @@ func TestAnIndexBelowOurLastWriteShowsARestore(t *testing.T) {
 // later index, because its write must have one, would wait for ever.
 func TestAnotherKeyAtTheSameIndexShowsARestore(t *testing.T) {
 	list := func(a, b uint64) listResult {
-		return listResult{List: kv.List{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}}
+		return listResult{Index: max(a, b), Pairs: api.KVPairs{{Key: "p/a/pin", ModifyIndex: a}, {Key: "p/b/pin", ModifyIndex: b}}}
 	}
 	for name, tt := range map[string]struct {
 		next    listResult

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -38,12 +39,8 @@ func cutSession(s string) (value, session string, ok bool) {
 // with returns the keys with others added.
 func (k keys) with(more keys) keys {
 	all := keys{}
-	for key, value := range k {
-		all[key] = value
-	}
-	for key, value := range more {
-		all[key] = value
-	}
+	maps.Copy(all, k)
+	maps.Copy(all, more)
 	return all
 }
 

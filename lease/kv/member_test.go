@@ -30,7 +30,7 @@ func TestMemberAsJSON(t *testing.T) {
 			`{"node":"h1","session":"s1","vips":{"a":100},"failing":{"hook x: status 429":["a"]}}`,
 		},
 		"described": {
-			Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 100}, Description: Description{Links: []DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:01"}}}}},
+			Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 100}, Links: []DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:01"}}}},
 			`{"node":"h1","session":"s1","vips":{"a":100},"links":[{"interface":"eth0","macs":["02:00:00:00:00:01"]}]}`,
 		},
 	} {

@@ -154,7 +154,7 @@ func FuzzParseRecord(f *testing.F) {
 }
 
 func TestRecordOfADeletedKey(t *testing.T) {
-	held := Record{State: RecordHeld, Node: "h1", Owner: Owner{MAC: "m1"}, TTL: "30s", Before: []Before{{Node: "h4"}}}
+	held := Record{State: RecordHeld, Node: "h1", MAC: "m1", TTL: "30s", Before: []Before{{Node: "h4"}}}
 	h1 := Before{Node: "h1", Owner: held.Owner, TTL: "30s"}
 	assert.Equal(t, []Before{h1, {Node: "h4"}, {Node: "h2", TTL: "30s"}}, held.Deleted([]string{"h2", "h4"}).MayAnswer())
 	assert.Equal(t, []Before{{Node: "h2"}}, Record{State: RecordReleased, Node: "h1"}.Deleted([]string{"h2"}).MayAnswer())

@@ -52,13 +52,11 @@ func TestPacerOrder(t *testing.T) {
 		sent := queueTurns(t, p, shuffled...)
 		want := slices.Sorted(slices.Values(shuffled))
 
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		require.Empty(t, sent.get(), "no frame is sent before run")
 
 		go p.Run(t.Context())
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		require.Equal(t, want, sent.get())
 	})
 }

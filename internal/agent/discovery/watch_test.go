@@ -77,8 +77,7 @@ func (a *fakeAgent) after(d time.Duration, change func()) map[string]Health {
 	a.mu.Lock()
 	change()
 	a.mu.Unlock()
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	health := map[string]Health{}
 	for _, i := range a.last.Instances {
 		health[i.ID] = i.Health

@@ -44,7 +44,7 @@ func TestClearanceKeepsBiddersQuiet(t *testing.T) {
 		require.NotNil(t, c)
 		assert.Less(t, time.Since(began), holderProbes*holderSpacing+answerWindow)
 		assert.GreaterOrEqual(t, len(r.signals(kindHolding)), holderProbes)
-		r.pass(10 * sec)
+		synctest.Sleep(10 * sec)
 		assert.True(t, c.Valid())
 		sent := r.signals(kindHolding)
 		for i := range sent[1:] {
@@ -60,7 +60,7 @@ func TestClearanceWaitsForTheReader(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.unreadUntil = time.Now().Add(2 * sec) })
 		result := r.awaitClearance(false)
-		r.pass(2*sec - ms)
+		synctest.Sleep(2*sec - ms)
 		assert.Empty(t, result, "a stand-in's answer may be unread")
 		assert.Len(t, r.signals(kindHolding), int(2*sec/waitingInterval)+1)
 		assert.True(t, (<-result).Valid())
@@ -80,12 +80,12 @@ func TestClearanceEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				c := <-r.awaitClearance(false)
-				r.pass(sec / 2)
+				synctest.Sleep(sec / 2)
 				require.True(t, c.Valid())
 				tt.event(r)
-				r.pass(tt.within)
+				synctest.Sleep(tt.within)
 				assert.False(t, c.Valid())
-				r.pass(holderInterval)
+				synctest.Sleep(holderInterval)
 				assert.Error(t, c.Context.Err())
 			})
 		})
@@ -121,16 +121,16 @@ func TestClearanceWaitsForAStandIn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRig(t, func(t *testing.T, r *rig) {
 				result := r.awaitClearanceBeside(tt.standIn)
-				r.pass(tt.waits)
+				synctest.Sleep(tt.waits)
 				assert.Equal(t, "h3", r.seen().servedBy, "the lock should go to the stand-in")
 				assert.Empty(t, r.signals(kindGiveWay))
-				r.pass(2 * holderInterval)
+				synctest.Sleep(2 * holderInterval)
 				assert.NotEmpty(t, r.signals(kindGiveWay))
 				assert.Empty(t, result)
 
 				r.set(func() { r.answering, r.reply = nil, nil })
 				r.hear(h3, signal{kind: kindStopped})
-				r.pass(holderInterval / 2)
+				synctest.Sleep(holderInterval / 2)
 				require.Len(t, result, 1)
 				assert.True(t, (<-result).Valid())
 				assert.Empty(t, r.seen().servedBy)
@@ -164,10 +164,10 @@ func TestClearanceAfterAStandIn(t *testing.T) {
 func TestClearanceIsQuickAfterStopped(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		result := r.awaitClearanceBeside(signal{kind: kindServing, value: 1})
-		r.pass(sec + holderInterval/2)
+		synctest.Sleep(sec + holderInterval/2)
 		r.with(func() { r.answering, r.reply, r.signalQueues = nil, nil, r.signalQueues[1:] })
 		r.hear(h3, signal{kind: kindStopped})
-		r.pass(holderProbes*holderSpacing + answerWindow)
+		synctest.Sleep(holderProbes*holderSpacing + answerWindow)
 		assert.Len(t, result, 1)
 	})
 }
@@ -178,7 +178,7 @@ func TestClearanceIsQuickWheneverTheStandInStops(t *testing.T) {
 		inRig(t, func(t *testing.T, r *rig) {
 			began := time.Now()
 			result := r.awaitClearanceBeside(signal{kind: kindServing, unfit: true})
-			r.pass(2*sec + after)
+			synctest.Sleep(2*sec + after)
 			r.with(func() { r.answering, r.reply = nil, nil })
 			r.hear(h3, signal{kind: kindStopped})
 			stopped := time.Now()
@@ -191,11 +191,11 @@ func TestClearanceIsQuickWheneverTheStandInStops(t *testing.T) {
 func TestClearanceAsksAStandInSlowly(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		result := r.awaitClearanceBeside(signal{kind: kindServing, value: 1})
-		r.pass(10 * sec)
+		synctest.Sleep(10 * sec)
 		assert.Len(t, r.signals(kindHolding), 17, "one in 0.6 s")
 		assert.Empty(t, result)
 		r.set(func() { r.answering, r.reply = nil, nil })
-		r.pass(sec)
+		synctest.Sleep(sec)
 		assert.Len(t, result, 1, "its host has died")
 	})
 }
@@ -206,7 +206,7 @@ func TestClearanceInAHandoverFromAKeeper(t *testing.T) {
 		inRig(t, func(t *testing.T, r *rig) {
 			r.hear(h1, signal{kind: kindServing})
 			result := r.awaitClearance(handover)
-			r.pass(sec / 2)
+			synctest.Sleep(sec / 2)
 			assert.Len(t, result, cleared)
 		})
 	}
@@ -217,7 +217,7 @@ func TestClearanceAwaitsLateAnswers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.answering, r.answerTakes = []byte{h3}, answerWindow-ms })
 		result := r.awaitClearance(false)
-		r.pass(sec)
+		synctest.Sleep(sec)
 		assert.Empty(t, result)
 	})
 }
@@ -226,7 +226,7 @@ func TestClearanceIsQuickBehindASwitchThatAnswers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.answering, r.remembered = nil, h3 })
 		result := r.awaitClearance(false)
-		r.pass(2 * answerWindow)
+		synctest.Sleep(2 * answerWindow)
 		assert.Len(t, result, 1)
 	})
 }
@@ -235,9 +235,9 @@ func TestClearanceIsQuickBehindASwitchThatAnswers(t *testing.T) {
 func TestClearanceRemembersTheOwnerThatItHasFound(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.hear(h1, signal{kind: kindServing})
-		r.pass(2*interval - holderInterval/2)
+		synctest.Sleep(2*interval - holderInterval/2)
 		result := r.awaitClearance(false)
-		r.pass(sec)
+		synctest.Sleep(sec)
 		assert.Empty(t, result)
 	})
 }

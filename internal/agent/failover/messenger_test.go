@@ -2,6 +2,7 @@ package failover
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -15,7 +16,7 @@ func TestSignalsReachAHostThatWasOnlyHeard(t *testing.T) {
 				r.outage()
 				r.hear(outsider, signal{kind: k, value: 1000})
 				r.set(func() { r.dropping, r.answering = true, []byte{outsider} })
-				r.pass(time.Minute)
+				synctest.Sleep(time.Minute)
 				assert.False(t, r.bound())
 			})
 		})
@@ -29,7 +30,7 @@ func TestLongBidBehindASwitchThatAnswers(t *testing.T) {
 		r.outage()
 		r.set(func() { r.remembered, r.standing.Pause, r.proofIsLate = h1, pause, pause })
 		r.ownerDies()
-		r.pass(pause + sec)
+		synctest.Sleep(pause + sec)
 		assert.True(t, r.bound())
 	})
 }
@@ -41,7 +42,7 @@ func TestOwnerAsksAnUnverifiedRivalAgain(t *testing.T) {
 			r.owns(withLock)
 			r.set(func() { r.claim(h3, false) })
 			r.set(func() { r.claim(h3, true) })
-			r.pass(rivalInterval)
+			synctest.Sleep(rivalInterval)
 			assert.Equal(t, 2, r.seen().requests, "with the lock: %t", withLock)
 		})
 	}

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/consul/api"
@@ -45,7 +46,7 @@ func TestUnfitOwnerLeavesTheAddressToAnOutsider(t *testing.T) {
 				r.owns(true)
 				r.keys.Set(keysOf(append(tt.others, heldBy("h2"), member(h2))...))
 				r.hear(h3, signal{kind: kindPoll})
-				r.pass(tt.silence)
+				synctest.Sleep(tt.silence)
 				r.set(func() { r.standing.Fit, r.standing.NeedsConsul = tt.fit, tt.onlyService })
 				assert.Equal(t, tt.leaves, r.lastSignal() == signal{kind: kindServing, unfit: true}, "it asks for offers at once")
 				if tt.silence == 0 || tt.leaves { // a silent host makes no offer

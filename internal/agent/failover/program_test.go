@@ -2,6 +2,7 @@ package failover
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 
@@ -31,7 +32,7 @@ func TestAnotherProgramIsAConflict(t *testing.T) {
 		r.reportProgram()
 		assert.True(t, r.elector.Resolves(macOf(h3)), "its agent has had no time to signal")
 		polls := r.seen().polls
-		r.pass(rivalInterval)
+		synctest.Sleep(rivalInterval)
 		assert.False(t, r.elector.Resolves(macOf(h3)))
 		assert.True(t, r.elector.Resolves(macOf(h1)))
 		assert.Greater(t, r.seen().polls, polls, "the owner needs another claim")
@@ -44,15 +45,15 @@ func TestAnotherProgramIsAConflict(t *testing.T) {
 func TestAStaleKeyMakesNoStandInAStranger(t *testing.T) {
 	serves := func(r *rig) { r.hear(h3, signal{kind: kindServing}) }
 	for name, story := range map[string]func(*rig){
-		"it signals after its claim": func(r *rig) { r.h3Binds(); r.pass(100 * ms); serves(r) },
-		"its process has died":       func(r *rig) { serves(r); r.pass(4 * sec); r.h3Binds() },
+		"it signals after its claim": func(r *rig) { r.h3Binds(); synctest.Sleep(100 * ms); serves(r) },
+		"its process has died":       func(r *rig) { serves(r); synctest.Sleep(4 * sec); r.h3Binds() },
 		"Consul is down":             func(r *rig) { r.outage(); r.h3Binds() },
 	} {
 		inRig(t, func(t *testing.T, r *rig) {
 			r.owns(true)
 			r.reportProgram()
 			story(r)
-			r.pass(sec)
+			synctest.Sleep(sec)
 			assert.True(t, r.elector.Resolves(macOf(h3)), name)
 		})
 	}
@@ -61,7 +62,7 @@ func TestAStaleKeyMakesNoStandInAStranger(t *testing.T) {
 func TestHolderAnnouncesAtTheRivalsFirstSignal(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.owns(true)
-		r.pass(sec)
+		synctest.Sleep(sec)
 		r.h3Binds()
 		r.hear(h3, signal{kind: kindStopped})
 		assert.Equal(t, 1, r.seen().announced)
@@ -74,12 +75,12 @@ func TestClearanceLeavesAnotherProgramToTheProof(t *testing.T) {
 			r.set(func() { r.answering = []byte{h3} })
 			cleared := r.awaitClearance(false)
 			r.reportProgram()
-			r.pass(holderInterval / 2)
+			synctest.Sleep(holderInterval / 2)
 			assert.Empty(t, cleared, "h3 has had no time to signal")
 			if standsIn {
 				r.hear(h3, signal{kind: kindServing})
 			}
-			r.pass(sec)
+			synctest.Sleep(sec)
 			assert.Equal(t, standsIn, len(cleared) == 0)
 		})
 	}

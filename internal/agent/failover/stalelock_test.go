@@ -2,6 +2,7 @@ package failover
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -12,9 +13,9 @@ func TestFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.answering = nil })
 		r.hear(h1, signal{kind: kindStopped})
-		r.pass(writeTime)
+		synctest.Sleep(writeTime)
 		assert.NoError(t, r.seen().freed, "the holder may still write")
-		r.pass(fakeProofTime)
+		synctest.Sleep(fakeProofTime)
 		assert.Equal(t, errStopped, r.seen().freed)
 		assert.Empty(t, r.seen().sent, "it has Consul, so it does not bid")
 	})
@@ -26,7 +27,7 @@ func TestAsksTheHolderWhenAStandInHasStopped(t *testing.T) {
 		r.set(func() { r.answering = nil })
 		r.hear(h3, signal{kind: kindServing, value: 1})
 		r.hear(h3, signal{kind: kindStopped})
-		r.pass(sec)
+		synctest.Sleep(sec)
 		asked := r.seen().asked
 		require.Len(t, asked, 2)
 		assert.True(t, asked[0].Has(macOf(h3)))
@@ -48,11 +49,11 @@ func TestStandInFreesTheLockOfAHolderThatHasStopped(t *testing.T) {
 				r.outage()
 				r.set(func() { r.answering = nil })
 				tt.leaves(r)
-				r.pass(5 * sec)
+				synctest.Sleep(5 * sec)
 				assert.True(t, r.bound())
 				assert.NoError(t, r.seen().freed)
 				r.down.Set(false)
-				r.pass(2 * sec)
+				synctest.Sleep(2 * sec)
 				assert.Equal(t, tt.want, r.seen().freed)
 			})
 		})
@@ -77,7 +78,7 @@ func TestLeavesTheLockAlone(t *testing.T) {
 				r.set(func() { r.answering = nil })
 				r.hear(tt.from, signal{kind: kindStopped})
 				tt.meanwhile(r)
-				r.pass(time.Minute)
+				synctest.Sleep(time.Minute)
 				assert.NoError(t, r.seen().freed)
 			})
 		})
@@ -89,10 +90,10 @@ func TestFreesTheLockOfAKilledOwnerWithoutConsul(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.keepHearing(h1, signal{kind: kindServing}, sec, 5*sec)
 		assert.Zero(t, r.seen().polls)
-		r.pass(deadMan + sec)
+		synctest.Sleep(deadMan + sec)
 		assert.NoError(t, r.seen().freed)
 		r.set(func() { r.answering = nil })
-		r.pass(sec + answerTime + fakeProofTime)
+		synctest.Sleep(sec + answerTime + fakeProofTime)
 		assert.Equal(t, errSilent, r.seen().freed)
 	})
 }
@@ -101,7 +102,7 @@ func TestFreesTheLockOfAKilledOwnerWithoutConsul(t *testing.T) {
 func TestPollsEndWhileTheAddressAnswers(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.hear(h1, signal{kind: kindServing})
-		r.pass(time.Hour)
+		synctest.Sleep(time.Hour)
 		assert.InDelta(t, 10, r.seen().polls, 1)
 		assert.NoError(t, r.seen().freed)
 	})
@@ -115,7 +116,7 @@ func TestPollsNoHolderWhoseLockThisHostHasTaken(t *testing.T) {
 		c := AwaitClearance(t.Context(), r.elector, Takeover{Waits: func() {}})
 		require.NotNil(t, c)
 		defer c.Close()
-		r.pass(2 * sec)
+		synctest.Sleep(2 * sec)
 		assert.Zero(t, r.seen().polls)
 	})
 }
@@ -125,10 +126,10 @@ func TestStopsProvingWhenTheLockChanges(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		r.set(func() { r.answering = nil })
 		r.hear(h1, signal{kind: kindStopped})
-		r.pass(writeTime + fakeProofTime/2)
+		synctest.Sleep(writeTime + fakeProofTime/2)
 		require.NotEmpty(t, r.seen().asked)
 		r.keys.Set(membersAnd())
-		r.pass(sec)
+		synctest.Sleep(sec)
 		assert.NoError(t, r.seen().freed, "the proof has gone on")
 	})
 }

@@ -20,7 +20,7 @@ func FuzzEnvironment(f *testing.F) {
 	f.Fuzz(func(t *testing.T, node, previous, iface, reason string) {
 		own := []string{"PATH=/bin", "A=b\nc", "CONSUL_VIP_LOG_LEVEL=info", "CONSUL_VIP_HOOK_NODE=h9"}
 		before := slices.Clone(own)
-		env := environment(own, &job{Event: Event{Kind: config.HookAcquired, Address: vip, Node: node, PreviousNode: previous, Interface: iface, Reason: reason}})
+		env := environment(own, &job{Kind: config.HookAcquired, Address: vip, Node: node, PreviousNode: previous, Interface: iface, Reason: reason})
 		require.Equal(t, before, own)
 		require.Equal(t, before[:2], env[:2])
 		var names []string

@@ -118,7 +118,7 @@ func (g *group) stopArriving() {
 
 // job turns an event of one of the group's addresses into a job of the group.
 func (g *group) job(e Event, addrs []netip.Addr) *job {
-	return &job{Event: Event{Kind: e.Kind, Node: e.Node, Reason: e.Reason, PreviousNode: e.PreviousNode}, group: g, addrs: addrs}
+	return &job{Kind: e.Kind, Node: e.Node, Reason: e.Reason, PreviousNode: e.PreviousNode, group: g, addrs: addrs}
 }
 
 // onEvent handles an event of one of the group's addresses, other than pre_release.

@@ -199,14 +199,12 @@ func TestInsist(t *testing.T) {
 				}})
 				time.Sleep(10 * time.Second)
 				r.Post(Event{Kind: config.HookUnfit, Address: vip}) // of another category
-				time.Sleep(2 * time.Minute)
-				synctest.Wait()
+				synctest.Sleep(2 * time.Minute)
 				s := time.Second
 				assert.Equal(t, []time.Duration{0, s, 3 * s, 7 * s, 15 * s, 31 * s, 61 * s, 91 * s, 121 * s}, at)
 				assert.EqualError(t, results[0], "hook a: status 429")
 				end(r)
-				time.Sleep(time.Hour)
-				synctest.Wait()
+				synctest.Sleep(time.Hour)
 				assert.Equal(t, map[string]int{"succeeds": 10, "released": 9, "removed": 10}[name], len(at))
 			})
 		})

@@ -126,8 +126,8 @@ func decode(data []byte) (*State, error) {
 		list.Pairs = append(list.Pairs, &api.KVPair{Key: k.Key, Value: []byte(k.Value), Session: k.Session, ModifyIndex: k.Index})
 	}
 	s := &State{
-		Knowledge: Knowledge{Node: f.Node, Keys: kv.Next(nil, names, list), Checks: map[string]health.State{}, Definitions: f.Definitions},
-		Prefix:    f.Prefix, Written: f.Written, Boot: Boot{f.Boot, time.Duration(f.Suspended) * time.Millisecond},
+		Node: f.Node, Keys: kv.Next(nil, names, list), Checks: map[string]health.State{}, Definitions: f.Definitions,
+		Prefix: f.Prefix, Written: f.Written, Boot: Boot{f.Boot, time.Duration(f.Suspended) * time.Millisecond},
 		Adoptions: f.Adoptions, Left: f.Left, Restarted: f.Restarted, learned: cmp.Or(f.Learned, f.Written),
 	}
 	for name, r := range f.Checks {

@@ -149,8 +149,7 @@ func (d *fakeDisk) Write(data []byte) error {
 
 // writesAfter returns how often the file has been written, some time from now.
 func (d *fakeDisk) writesAfter(wait time.Duration) int {
-	time.Sleep(wait)
-	synctest.Wait()
+	synctest.Sleep(wait)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.writes

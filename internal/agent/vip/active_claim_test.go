@@ -49,8 +49,7 @@ func TestConflictPolicies(t *testing.T) {
 				o := f.serve(t, free, func(stop stopper) {
 					f.claim(strangerMAC)
 					if test.silent {
-						time.Sleep(confirmTimeout)
-						synctest.Wait()
+						synctest.Sleep(confirmTimeout)
 					}
 					assert.Equal(t, with("bind", "bound", "announce", test.calls), f.recorded())
 					if test.want == holdEnded {
@@ -58,8 +57,7 @@ func TestConflictPolicies(t *testing.T) {
 					}
 				})
 				assert.Equal(t, test.want, o.how)
-				var e *ConflictError
-				if errors.As(o.err, &e) {
+				if e, ok := errors.AsType[*ConflictError](o.err); ok {
 					assert.Equal(t, strangerMAC, e.MAC)
 					assert.Equal(t, test.policy == config.ConflictQuit, e.Quit)
 					assert.Equal(t, lease.Result{Reason: o.err, Contested: &kv.Contested{MAC: strangerMAC.String()}}, o.result())
@@ -185,8 +183,7 @@ func TestClaimsAroundTheProof(t *testing.T) {
 			return nil
 		}
 		f.serve(t, crashed, func(stop stopper) {
-			time.Sleep(proofTime)
-			synctest.Wait()
+			synctest.Sleep(proofTime)
 			assert.Contains(t, f.recorded(), "announce")
 			stop(stopped)
 		})
@@ -196,8 +193,7 @@ func TestClaimsAroundTheProof(t *testing.T) {
 		f.ReleasedAt = time.Now().Add(20 * time.Millisecond)
 		f.serve(t, transferred, func(stop stopper) {
 			f.Claimed <- announcer.Claim{Addr: f.vip.Config().Addr(), MAC: strangerMAC, Received: time.Now()} // of the owner
-			time.Sleep(20 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(20 * time.Millisecond)
 			assert.Contains(t, f.recorded(), "announce")
 			stop(stopped)
 		})

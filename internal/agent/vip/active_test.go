@@ -35,8 +35,7 @@ func TestAddressTakenByAnotherProgram(t *testing.T) {
 		assert.Equal(t, bindsAndReleases, f.recorded())
 		f.vip.fitness.recheckForeign()
 		require.Equal(t, kv.Meaning{Kind: kv.OtherProgram, Interface: "eth0"}, kv.MeaningOf(f.vip.Ineligible()), "also during the back-off")
-		time.Sleep(shortestBackOff)
-		synctest.Wait()
+		synctest.Sleep(shortestBackOff)
 		require.NoError(t, f.contender.last().Ineligible, "unbinding has removed it")
 	})
 }
@@ -93,8 +92,7 @@ func TestCarrier(t *testing.T) {
 				time.Sleep(link.CarrierDebounce - time.Millisecond)
 				f.vip.Link().Debounce()
 				f.vip.Link().Update(up)
-				time.Sleep(time.Minute)
-				synctest.Wait()
+				synctest.Sleep(time.Minute)
 				assert.Equal(t, []string{"bind", "bound", "announce", "announce again"}, f.recorded())
 				stop(stopped)
 			})
@@ -123,8 +121,7 @@ func TestChangesWhileActive(t *testing.T) {
 			f.reconfigure(func(c *config.VIP) { c.DeadMan = 9 * time.Second })
 			time.Sleep(refreshInterval)
 			f.reconfigure(func(c *config.VIP) { c.DeadMan = 2 * time.Second })
-			time.Sleep(refreshInterval)
-			synctest.Wait()
+			synctest.Sleep(refreshInterval)
 			assert.Equal(t, []time.Duration{5 * time.Second, 9 * time.Second, 2 * time.Second}, f.refreshes()[before-1:],
 				"the next refresh uses the new one")
 		},

@@ -60,8 +60,7 @@ func TestHooksOfAnAddressThatIsBoundAgain(t *testing.T) {
 		hadLeft = "rebound 10.77.0.100 eth0: the address had left the kernel"
 	)
 	wait := func() {
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Second)
 	}
 	for name, test := range map[string]struct {
 		happens func(t *testing.T, f *fakeVIP)

@@ -74,8 +74,7 @@ func TestIPv6DisabledForAMoment(t *testing.T) {
 			want := []string{"bind", "bound", "announce"}
 			for _, d := range []time.Duration{time.Millisecond, 300 * time.Millisecond, 300 * time.Millisecond} {
 				f.disableIPv6(d)
-				time.Sleep(d + disabledRetry)
-				synctest.Wait()
+				synctest.Sleep(d + disabledRetry)
 				want = append(want, "announce again")
 				assert.Equal(t, want, f.recorded(), "after %v", d)
 			}
@@ -90,8 +89,7 @@ func TestIPv6DisabledForGood(t *testing.T) {
 		f := newFakeVIP(nil)
 		o := f.serve(t, free, func(stopper) {
 			f.disableIPv6(time.Hour)
-			time.Sleep(disabledTolerance + disabledRetry)
-			synctest.Wait()
+			synctest.Sleep(disabledTolerance + disabledRetry)
 			assert.Contains(t, f.recorded(), "unbind")
 		})
 		assert.Equal(t, unable, o.how)
@@ -107,8 +105,7 @@ func TestIPv6EnabledWhileTheLockIsNotCertain(t *testing.T) {
 			f.disableIPv6(100 * time.Millisecond)
 			time.Sleep(50 * time.Millisecond)
 			f.pause(2 * time.Second)
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			assert.Equal(t, []string{"bind", "bound", "announce", "unbind"}, f.recorded())
 			stop(stopped)
 		})

@@ -25,8 +25,7 @@ func TestHoldDeadlineBeforeBinding(t *testing.T) {
 		f.serve(t, free, func(stop stopper) {
 			time.Sleep(900 * time.Millisecond)
 			f.deadline.Store(int64(30 * time.Second))
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			assert.Contains(t, f.recorded(), "bind")
 			stop(stopped)
 		})
@@ -86,11 +85,9 @@ func TestBindingTakesTooLong(t *testing.T) {
 					late(f)
 				}
 				f.serve(t, free, func(stop stopper) {
-					time.Sleep(2 * time.Second)
-					synctest.Wait()
+					synctest.Sleep(2 * time.Second)
 					f.deadline.Store(int64(4 * time.Hour))
-					time.Sleep(2 * time.Second)
-					synctest.Wait()
+					synctest.Sleep(2 * time.Second)
 					calls := f.recorded()
 					require.Greater(t, len(calls), 3)
 					assert.Equal(t, []string{"bind", "unbind"}, calls[:2])
@@ -108,8 +105,7 @@ func TestAlwaysSlowKernel(t *testing.T) {
 		f := newFakeVIP(nil)
 		f.onBind = func() { time.Sleep(4 * time.Second) }
 		f.serve(t, free, func(stop stopper) {
-			time.Sleep(12500 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(12500 * time.Millisecond)
 			assert.Equal(t, []string{"bind", "unbind", "bind", "unbind", "bind", "bound", "announce"}, f.recorded())
 			stop(stopped)
 		})
@@ -164,8 +160,7 @@ func TestManyAddressesAreBoundInTurn(t *testing.T) {
 			second.serve(t, free, func(stop stopper) {
 				assert.Empty(t, second.recorded())
 				second.pause(time.Minute)
-				time.Sleep(time.Second)
-				synctest.Wait()
+				synctest.Sleep(time.Second)
 				assert.Equal(t, []string{"confirm", "bind", "bound", "announce"}, second.recorded())
 				stop(stopped)
 			})
@@ -187,8 +182,7 @@ func TestColdStartOfThousands(t *testing.T) {
 			f.onRefresh = func() { time.Sleep(time.Millisecond) }
 			ended[f] = f.startServing(free)
 		}
-		time.Sleep(2 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Minute)
 		for f, ended := range ended {
 			assert.Equal(t, []string{"bind", "bound", "announce"}, f.recorded())
 			assert.Zero(t, f.lapses)

@@ -170,8 +170,7 @@ func (s *service) probe(ctx context.Context) error {
 	}
 	s.log.Info("asking whether another station has the address", "wait", s.o.Wait.String())
 	_, err := s.wire.Prove(ctx, c)
-	var inUse *announcer.InUseError
-	if errors.As(err, &inUse) {
+	if inUse, ok := errors.AsType[*announcer.InUseError](err); ok {
 		return s.onConflict(inUse.MAC)
 	}
 	return err

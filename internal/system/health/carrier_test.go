@@ -23,14 +23,14 @@ func TestCarrier(t *testing.T) {
 	check := newChecker(config.Check{Interface: "eth1"}, nil, nil, noneFloats)
 	require.EqualError(t, check(t.Context()), "there is no interface eth1")
 
-	eth1 := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth1"}, PeerName: "switch"}
+	eth1 := &netlink.Veth{Name: "eth1", PeerName: "switch"}
 	require.NoError(t, netlink.LinkAdd(eth1))
 	require.EqualError(t, check(t.Context()), "eth1 is down")
 
 	require.NoError(t, netlink.LinkSetUp(eth1))
 	require.EqualError(t, check(t.Context()), "eth1 has no carrier")
 
-	require.NoError(t, netlink.LinkSetUp(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "switch"}}))
+	require.NoError(t, netlink.LinkSetUp(&netlink.Veth{Name: "switch"}))
 	for deadline := time.Now().Add(time.Minute); check(t.Context()) != nil && time.Now().Before(deadline); { // on this thread
 		time.Sleep(10 * time.Millisecond)
 	}

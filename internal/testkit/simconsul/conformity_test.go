@@ -31,7 +31,7 @@ func TestConformity(t *testing.T) {
 
 // simulated is a conversation with the agent of h1.
 func simulated(t *testing.T, c *Cluster, acls bool) *conversation {
-	s := &conversation{T: t, Subject: Subject{Transport: c.Agent("h1").Transport(), Address: "consul.test", Node: "h1", Prefix: "conformity"}}
+	s := &conversation{T: t, Transport: c.Agent("h1").Transport(), Address: "consul.test", Node: "h1", Prefix: "conformity"}
 	if acls {
 		tokens := 0
 		s.Grant = func(token Token) string {

@@ -42,7 +42,7 @@ func decodeSession(node string, text []byte) (*session, error) {
 		}
 	}
 	n := &session{
-		Session:  Session{Name: body.Name, Node: body.Node, LockDelay: defaultLockDelay},
+		Name: body.Name, Node: body.Node, LockDelay: defaultLockDelay,
 		behavior: body.Behavior, nodeChecks: body.nodeChecks(),
 	}
 	if n.behavior == "" {
