@@ -322,6 +322,19 @@ func TestReady(t *testing.T) {
 		require.ErrorIs(t, s.Ready(context.Background()), errNoMember)
 		h.keys.Set(fixture.KeysWith(map[string][2]string{"p/.members/h1": {`{"node":"h1","session":"s1"}`, "s1"}}))
 		require.NoError(t, s.Ready(context.Background()))
+		h.keys.Set(fixture.KeysWith(map[string][2]string{
+			"p/.members/h1": {`{"node":"h1","session":"s1","vips":{"10.0.0.1":100},"refused_services":["web"]}`, "s1"},
+		}))
+		require.EqualError(t, s.Ready(context.Background()), "its ACL token may not read the service of a required check: web")
+	})
+}
+
+func TestReadyNamesTheCause(t *testing.T) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+		h.mu.Lock()
+		h.contact = lease.Contact{Err: errors.New("tls: expired certificate")}
+		h.mu.Unlock()
+		require.EqualError(t, h.agent.reporter.Ready(context.Background()), "the keys in Consul have not been read: tls: expired certificate")
 	})
 }
 

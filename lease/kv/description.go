@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
 // Description is the host of a member, as its member key describes it.
@@ -26,6 +28,16 @@ type Description struct {
 	OwnSettings map[string]string `json:"own_settings,omitempty"`
 	// ReloadRefused says that the last reload has failed. The error stays on the host, because it may quote a secret.
 	ReloadRefused bool `json:"reload_refused,omitempty"`
+	// RefusedServices are the services of required checks that its ACL token may not read. Each such check keeps its last result.
+	RefusedServices []string `json:"refused_services,omitempty"`
+}
+
+// Refusal says for people which services of required checks the member may not read. It is empty if there is none.
+func (d Description) Refusal() string {
+	if len(d.RefusedServices) == 0 {
+		return ""
+	}
+	return "its ACL token may not read the service of a required check: " + printable.List(d.RefusedServices, printable.Few)
 }
 
 // DescribedLink is a link of a member that has, or may get, addresses.

@@ -3,11 +3,13 @@ package health
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -20,12 +22,15 @@ type instances []consul.ServiceInstance
 // scriptedAgent answers with the instances that a test has stored, unless it is down.
 type scriptedAgent struct {
 	atomic.Value
-	down atomic.Bool
+	down, refuses atomic.Bool
 }
 
 func (a *scriptedAgent) ServiceInstances(context.Context, string) ([]consul.ServiceInstance, error) {
 	if a.down.Load() {
 		return nil, errors.New("connection refused")
+	}
+	if a.refuses.Load() {
+		return nil, api.StatusError{Code: http.StatusForbidden, Body: "Permission denied"}
 	}
 	return a.Load().(instances), nil
 }
@@ -140,5 +145,22 @@ func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
 		agent.Store(instances{{ID: "web", Checks: 1, Reason: "web is dead"}})
 		time.Sleep(time.Second)
 		assert.False(t, fit.Load(), "one interval after the crash")
+	})
+}
+
+// The result must stay, or a policy that loses a rule would take the address off every host.
+func TestRefusedCheckKeepsItsResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var agent scriptedAgent
+		var states []State
+		agent.Store(instances{checked("web", "")})
+		agent.refuses.Store(true)
+		inherited := State{Known: true, Fit: true}
+		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}, &agent, nil,
+			noneFloats, inherited, func(s State) { states = append(states, s) })
+		synctest.Sleep(time.Minute)
+		agent.refuses.Store(false)
+		synctest.Sleep(time.Minute)
+		assert.Equal(t, []State{inherited, {Known: true, Fit: true, Refused: true}, inherited}, states)
 	})
 }
