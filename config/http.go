@@ -32,6 +32,15 @@ func (e Endpoint) String() string {
 
 const unixScheme = "unix://"
 
+// JobPortVariable is where Nomad puts the address of the shipped jobs' own port.
+const JobPortVariable = "NOMAD_ADDR_http"
+
+// ParseEndpoint returns the endpoint of an http block with this address, or the zero Endpoint if the address is not valid.
+func ParseEndpoint(address string) Endpoint {
+	e, _ := endpoint(address)
+	return e
+}
+
 // http checks the http blocks. Several are allowed; the variable stands for one.
 func (c *checker) http(raw []rawHTTP) (endpoints []Endpoint) {
 	if _, ok := c.env[variableName("http", "address")]; ok && len(raw) == 0 {
@@ -64,7 +73,7 @@ func (c *checker) notFloating(e Endpoint, at hcl.Range) {
 		return
 	}
 	found := fmt.Sprintf("%s is a floating address, which this host has only while it is the owner.", host.Addr())
-	if c.read["NOMAD_ADDR_http"] {
+	if c.read[JobPortVariable] {
 		c.warn("Listener at a floating address", at, found+" The metrics and the job's check fail at other times. "+
 			"If Nomad takes the address for the host's own, consul-vip doctor prints the cure.")
 		return

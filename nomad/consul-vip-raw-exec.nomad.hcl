@@ -54,7 +54,7 @@ job "consul-vip" {
     # The next allocation gets the agent's saved state, for an update while Consul is down.
     ephemeral_disk { sticky = true }
 
-    # For metrics, health and the status page, without authentication.
+    # For metrics and health, without authentication. HIDE_STATUS keeps the status page off this port.
     network {
       port "http" {}
     }
@@ -80,7 +80,7 @@ job "consul-vip" {
       # If keepalived or another program still has the addresses on this client, the agent waits.
       # Nomad lets any local user write into an allocation, so the agent closes it, unless the group has other tasks.
       kill_signal = "SIGINT"
-      env         = merge({ ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true", CLOSE_ALLOC_DIR = "true" }, var.env)
+      env         = merge({ ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true", CLOSE_ALLOC_DIR = "true", HIDE_STATUS = "true" }, var.env)
       identity { file = true }
 
       # Allow a second for each 100 addresses. Above 30s, raise max_kill_timeout of the clients too.

@@ -22,6 +22,23 @@ func startListening(s *scene.Scene, h *lab.Host, c scene.Config) *lab.Process {
 	return s.StartFrom(h, s.Configure(h, s.HTTP.Listening()+s.HCL(c)))
 }
 
+// TestOnlyTheJobsPortHidesTheStatus gives an agent the variables of the jobs, and a listener of the user's beside the job's own.
+func TestOnlyTheJobsPortHidesTheStatus(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	h1, ofTheJob := s.Servers[0], fmt.Sprintf("127.0.0.2:%d", s.HTTPPort)
+	listeners := fmt.Sprintf("http { address = env(\"NOMAD_ADDR_http\") }\nhttp { address = %q }\n", s.HTTP.Address())
+	s.StartFrom(h1, s.Configure(h1, listeners+s.HCL(scene.Config{})), "NOMAD_ADDR_http="+ofTheJob, "HIDE_STATUS=true")
+	s.Await(s.OwnedBy(h1))
+	for path, want := range map[string]int{"/metrics": http.StatusOK, "/readyz": http.StatusOK, "/": http.StatusNotFound, "/v1/status": http.StatusNotFound} {
+		code, _, err := s.HTTP.AskAt(h1, ofTheJob, path)
+		s.NoError(err)
+		s.Equal(want, code, "%s at the job's port", path)
+		code, _ = s.HTTP.Ask(h1, path)
+		s.Equal(http.StatusOK, code, "%s at the user's port", path)
+	}
+}
+
 // TestMetrics follows an address from host to host by the metrics of the instances.
 func TestMetrics(t *testing.T) {
 	t.Parallel()

@@ -87,7 +87,13 @@ func (s *jobScene) oneOwner(*testing.T) {
 	}
 }
 
-// listens asks every instance for its metrics, where Consul's catalog says that it listens.
+// routesOfTheJob are the answers at the job's own port, which anybody may reach.
+var routesOfTheJob = map[string]int{
+	"/metrics": http.StatusOK, "/healthz": http.StatusOK, "/readyz": http.StatusOK,
+	"/": http.StatusNotFound, "/events": http.StatusNotFound, "/v1/status": http.StatusNotFound,
+}
+
+// listens asks every instance for its metrics and its status, where Consul's catalog says that it listens.
 func (s *jobScene) listens(*testing.T) {
 	s.ready()
 	s.Await(scene.Expect("an answer of every instance", func() error {
@@ -100,8 +106,10 @@ func (s *jobScene) listens(*testing.T) {
 		}
 		for _, service := range found {
 			address := fmt.Sprintf("%s:%d", service.ServiceAddress, service.ServicePort)
-			if code, _, err := s.HTTP.AskAt(s.HostNamed(service.Node), address, "/metrics"); err != nil || code != http.StatusOK {
-				return fmt.Errorf("%s: status %d, %w", address, code, err)
+			for path, want := range routesOfTheJob {
+				if code, _, err := s.HTTP.AskAt(s.HostNamed(service.Node), address, path); err != nil || code != want {
+					return fmt.Errorf("%s%s: status %d, %w", address, path, code, err)
+				}
 			}
 		}
 		return nil

@@ -63,3 +63,16 @@ func TestReadOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestMetricsOnly(t *testing.T) {
+	h := MetricsOnly(handler(&agent{}, nil))
+	for _, path := range []string{"/metrics", "/healthz", "/readyz"} {
+		code, body := get(h, path)
+		require.Equal(t, http.StatusOK, code, "%s: %s", path, body)
+	}
+	for _, path := range []string{"/", "/events", Path} {
+		code, body := get(h, path)
+		require.Equal(t, http.StatusNotFound, code, path)
+		require.Contains(t, body, "add an http block", path)
+	}
+}

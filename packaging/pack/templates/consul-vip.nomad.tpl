@@ -71,7 +71,7 @@ job "[[ var "job_name" . ]]" {
     # The next allocation gets the agent's saved state, for an update while Consul is down.
     ephemeral_disk { sticky = true }
 
-    # For metrics, health and the status page, without authentication.
+    # For metrics and health, without authentication. HIDE_STATUS keeps the status page off this port.
     network {
       port "http" {}
     }
@@ -104,7 +104,7 @@ job "[[ var "job_name" . ]]" {
       # If keepalived or another program still has the addresses on this client, the agent waits.
       # Nomad lets any local user write into an allocation, so the agent closes it, unless the group has other tasks.
       kill_signal = "SIGINT"
-      env         = merge({ ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true", CLOSE_ALLOC_DIR = "true" }, [[ $env ]])
+      env         = merge({ ASK_NOMAD_KILL_SIGNAL = "SIGINT", WAIT_IF_BOUND = "true", CLOSE_ALLOC_DIR = "true", HIDE_STATUS = "true" }, [[ $env ]])
       identity { file = true }
 
       # Allow a second for each 100 addresses. Above 30s, raise max_kill_timeout of the clients too.
