@@ -272,6 +272,30 @@ func TestClientCertificateReplaced(t *testing.T) {
 	assert.Equal(t, []string{"first", "second", "second"}, shown)
 }
 
+func TestCertificateIsThatOfTheNextConnection(t *testing.T) {
+	noEnvironment(t)
+	server := httptest.NewUnstartedServer(new(self))
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	server.StartTLS()
+	defer server.Close()
+	dir := t.TempDir()
+	f := Flags{cert: filepath.Join(dir, "cert.pem"), key: filepath.Join(dir, "key.pem"), caFile: filepath.Join(dir, "ca.pem")}
+	writeFile(t, f.caFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	first := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	second := first.AddDate(1, 0, 0)
+	writeCertificateUntil(t, f.cert, f.key, "first", first)
+	client, err := f.Connect(server.URL, "", hclog.NewNullLogger())
+	require.NoError(t, err)
+	assert.Nil(t, client.Certificate(), "before Consul has asked for it")
+	ask(t, client)
+	assert.Equal(t, &Certificate{File: f.cert, NotAfter: first}, client.Certificate())
+
+	writeCertificateUntil(t, f.cert, filepath.Join(dir, "other.pem"), "second", second)
+	assert.Equal(t, first, client.Certificate().NotAfter, "beside the old key")
+	writeCertificateUntil(t, f.cert, f.key, "second", second)
+	assert.Eventually(t, func() bool { return client.Certificate().NotAfter.Equal(second) }, time.Minute, time.Millisecond, "over the old connection")
+}
+
 func TestCAReplaced(t *testing.T) {
 	noEnvironment(t)
 	dir, cas, certs := t.TempDir(), map[string]string{"broken": "-----BEGIN"}, map[string]*tls.Certificate{}
@@ -348,9 +372,14 @@ func (h *hanging) Accept() (net.Conn, error) {
 
 func writeCertificate(t *testing.T, cert, key, name string) {
 	t.Helper()
+	writeCertificateUntil(t, cert, key, name, time.Now().Add(time.Hour))
+}
+
+func writeCertificateUntil(t *testing.T, cert, key, name string, end time.Time) {
+	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotAfter: time.Now().Add(time.Hour)}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, DNSNames: []string{name}, NotAfter: end}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
 	require.NoError(t, err)
 	writeFile(t, cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))

@@ -2,42 +2,103 @@ package consul
 
 import (
 	"crypto/tls"
-	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/consul/api"
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/singleflight"
 )
 
-// clientTLS is the TLS configuration of a client. The client certificate is read
-// again for every connection, because short-lived ones are replaced while the
-// process runs.
-func clientTLS(c api.TLSConfig, log hclog.Logger) (*tls.Config, error) {
+const (
+	// A certificate is due in the last twentieth of its life, or the last two weeks if that is shorter. Vault's agent renews
+	// one after about 90% of its life, so a renewal that works is never overdue.
+	dueShare  = 20
+	dueAtMost = 14 * 24 * time.Hour
+
+	// readCertificateTimeout is how long a report waits for the certificate's files, whose file system may hang.
+	readCertificateTimeout = 100 * time.Millisecond
+)
+
+// Certificate describes a client certificate.
+type Certificate struct {
+	File      string    `json:"file"`
+	NotBefore time.Time `json:"not_before"`
+	NotAfter  time.Time `json:"not_after"`
+}
+
+// Due returns the time by which the certificate should have been replaced.
+func (c *Certificate) Due() time.Time {
+	return c.NotAfter.Add(-min(c.NotAfter.Sub(c.NotBefore)/dueShare, dueAtMost))
+}
+
+// Certificate returns the client certificate that the next connection will show. It returns nil if there is none, or if Consul
+// has never asked for one. c may be nil.
+func (c *Client) Certificate() *Certificate {
+	if c == nil || c.certificate == nil || !c.certificate.asked.Load() {
+		return nil
+	}
+	return c.certificate.describe()
+}
+
+// certificateFiles reads the client certificate again for every connection, because short-lived ones are replaced while the
+// process runs. It is safe for concurrent use.
+type certificateFiles struct {
+	cert, key string // empty if there is no certificate
+	log       hclog.Logger
+
+	asked   atomic.Bool                     // Consul has asked for a certificate
+	last    atomic.Pointer[tls.Certificate] // the last one that could be read; the one from the start may have expired
+	reading singleflight.Group
+}
+
+// clientTLS returns the TLS configuration of a client, and the source of its certificate.
+func clientTLS(c api.TLSConfig, log hclog.Logger) (*tls.Config, *certificateFiles, error) {
 	conf, err := api.SetupTLSConfig(&c)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	var (
-		once sync.Once
-		last atomic.Pointer[tls.Certificate] // the last one that could be read; the one from the start may have expired
-	)
+	files := &certificateFiles{cert: c.CertFile, key: c.KeyFile, log: log}
 	if len(conf.Certificates) > 0 {
-		last.Store(&conf.Certificates[0])
+		files.last.Store(&conf.Certificates[0])
 	}
-	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if c.CertFile == "" {
-			once.Do(func() {
-				log.Error("Consul requires a client certificate and none is configured: set -client-cert and -client-key, or CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY")
-			})
-			return new(tls.Certificate), nil
+	conf.GetClientCertificate = files.show
+	return conf, files, nil
+}
+
+// show answers Consul's request for a certificate.
+func (f *certificateFiles) show(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	askedBefore := f.asked.Swap(true)
+	if f.cert == "" {
+		if !askedBefore {
+			f.log.Error("Consul requires a client certificate and none is configured: set -client-cert and -client-key, or CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY")
 		}
-		cert, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
-		if err != nil { // it may be half written
-			log.Warn("could not read the client certificate, using the last one", "error", err)
-			return last.Load(), nil
-		}
-		last.Store(&cert)
-		return &cert, nil
+		return new(tls.Certificate), nil
 	}
-	return conf, nil
+	if err := f.read(); err != nil { // it may be half written
+		f.log.Warn("could not read the client certificate, using the last one", "error", err)
+	}
+	return f.last.Load(), nil
+}
+
+// read replaces the last certificate by that in the files.
+func (f *certificateFiles) read() error {
+	cert, err := tls.LoadX509KeyPair(f.cert, f.key)
+	if err == nil {
+		f.last.Store(&cert)
+	}
+	return err
+}
+
+// describe reads the files, because open connections can outlast several certificates. It does not join a read that hangs.
+func (f *certificateFiles) describe() *Certificate {
+	if f.last.Load() == nil {
+		return nil
+	}
+	select {
+	case <-f.reading.DoChan("", func() (any, error) { return nil, f.read() }): // after an error, the last one counts
+	case <-time.After(readCertificateTimeout):
+	}
+	leaf := f.last.Load().Leaf
+	return &Certificate{File: f.cert, NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter}
 }
