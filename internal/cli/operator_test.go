@@ -40,6 +40,23 @@ func TestCommandsInAnOutage(t *testing.T) {
 	assert.NotContains(t, out.String(), "does not answer")
 }
 
+func TestCommandsAskWhetherConsulNeedsTLS(t *testing.T) {
+	secure := httptest.NewTLSServer(http.NotFoundHandler())
+	defer secure.Close()
+	closed := httptest.NewServer(http.NotFoundHandler())
+	closed.Close()
+	for address, asks := range map[string]bool{
+		closed.URL:                      true,
+		secure.Listener.Addr().String(): true,
+		secure.URL:                      false,
+		"https://" + closed.Listener.Addr().String(): false,
+	} {
+		var out bytes.Buffer
+		assert.Equal(t, exitFailure, run([]string{"status", "-http-addr=" + address}, &out, &out))
+		assert.Equal(t, asks, strings.Contains(out.String(), "; does Consul need TLS?"), out.String())
+	}
+}
+
 func TestNextInLineIsFit(t *testing.T) {
 	held := pair{"web/10.0.0.1/.lock", []byte(`{"state":"held","node":"h1","session":"s1"}`), "s1"}
 	owner := pair{"web/.members/h1", []byte(`{"node":"h1","vips":{"10.0.0.1":100}}`), "s1"}

@@ -2,12 +2,14 @@ package consul
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"strings"
+	"syscall"
 
 	"github.com/hashicorp/consul/api"
 )
@@ -20,8 +22,33 @@ func IsOutage(err error) bool {
 		return HTTPStatus(err) >= http.StatusInternalServerError
 	}
 	op, failed := errors.AsType[*net.OpError](request)
-	return failed && op.Op != "remote error" || // that is an alert of TLS
-		errors.Is(request, context.DeadlineExceeded) || errors.Is(request, io.EOF)
+	return failed && op.Op != tlsAlert || errors.Is(request, context.DeadlineExceeded) || errors.Is(request, io.EOF)
+}
+
+// tlsAlert is the operation of a [net.OpError] by which the other side refuses a TLS handshake.
+const tlsAlert = "remote error"
+
+// IsUnanswered reports whether a request got no answer at all, as also happens at a wrong address.
+func IsUnanswered(err error) bool { return errors.As(err, new(*url.Error)) && IsOutage(err) }
+
+// IsTLSFailure reports whether one side has refused the other's certificate, or only one of them speaks TLS.
+func IsTLSFailure(err error) bool {
+	op, failed := errors.AsType[*net.OpError](err)
+	return failed && op.Op == tlsAlert || errors.As(err, new(*tls.CertificateVerificationError)) ||
+		errors.Is(err, http.ErrSchemeMismatch) || sentToHTTPS(err)
+}
+
+// MayNeedTLS reports whether a plain request has failed as it does if Consul speaks only HTTPS: its port for HTTP is closed, or
+// the request went to the other port.
+func MayNeedTLS(err error) bool {
+	request, sent := errors.AsType[*url.Error](err)
+	return sent && strings.HasPrefix(request.URL, "http://") && errors.Is(err, syscall.ECONNREFUSED) || sentToHTTPS(err)
+}
+
+// sentToHTTPS recognizes the answer of a Go server to a plain request at a port for TLS.
+func sentToHTTPS(err error) bool {
+	status, refused := errors.AsType[api.StatusError](err)
+	return refused && status.Code == http.StatusBadRequest && strings.Contains(status.Body, "HTTPS server")
 }
 
 // Plain returns the text of an error for people. Of an outage it has the reason, without the URL or the words
