@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,5 +36,16 @@ func TestAlertsAreCovered(t *testing.T) {
 		if alert[2] == "critical" {
 			require.Contains(t, page, "| `"+alert[1]+"` |")
 		}
+	}
+}
+
+// An agent cannot renew its session if Consul refuses its credentials, although Consul is up.
+func TestAlertsAboutConsulNameBothCauses(t *testing.T) {
+	text, err := os.ReadFile("alerts.yml")
+	require.NoError(t, err)
+	for _, name := range []string{"ConsulVIPHoldLow", "ConsulVIPKeeping"} {
+		_, rest, _ := strings.Cut(string(text), "- alert: "+name)
+		alert, _, _ := strings.Cut(rest, "- alert: ")
+		require.Regexp(t, `(?s)Consul is down.*token or certificate.*status -local`, alert, name)
 	}
 }
