@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/consul/api"
+
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -37,6 +39,27 @@ func TestOnlyTheJobsPortHidesTheStatus(t *testing.T) {
 		code, _ = s.HTTP.Ask(h1, path)
 		s.Equal(http.StatusOK, code, "%s at the user's port", path)
 	}
+}
+
+// TestMetricOfAnOwnerWithAWarning gives the service a warning on all hosts, so that the address stays.
+func TestMetricOfAnOwnerWithAWarning(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	h1, h2 := s.Servers[0], s.Servers[1]
+	series := fmt.Sprintf("owner_warning{vip=%q}", s.VIP)
+	var service string
+	for _, h := range []*lab.Host{h1, h2} {
+		service = s.Services.Register(h, "web", api.HealthWarning)
+		check := fmt.Sprintf("check \"web\" { service = \"%s-web\" }\n", s.Name)
+		s.StartFrom(h, s.Configure(h, s.HTTP.Listening()+s.HCL(scene.Config{VIP: scene.RequireWeb})+check))
+		s.Await(s.OwnedBy(h1))
+	}
+	s.Await(s.Store.MemberOn(h2))
+	s.Await(s.HTTP.MetricIs(h1, series, 1))
+	s.Zero(s.HTTP.Metric(h2, series), "on the standby")
+	s.NoError(s.Cluster.Of(h1).API.Agent().UpdateTTL(service, "", api.HealthPassing))
+	s.Await(s.HTTP.MetricIs(h1, series, 0))
+	s.Owns(h1)
 }
 
 // TestMetrics follows an address from host to host by the metrics of the instances.
