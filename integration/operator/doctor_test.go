@@ -22,6 +22,7 @@ func TestDoctor(t *testing.T) {
 	w := scene.OwnLab(t, lab.ClusterConfig{Gateway: true})
 	t.Run("healthy", func(t *testing.T) { testDoctorHealthy(scene.NewIn(t, w)) })
 	t.Run("two interfaces", func(t *testing.T) { testDoctorTwoInterfaces(scene.NewIn(t, w)) })
+	t.Run("no gateway", func(t *testing.T) { testDoctorNoGateway(scene.NewIn(t, w)) })
 	t.Run("proxy ARP", func(t *testing.T) { testDoctorProxyARP(scene.NewIn(t, w)) })
 	t.Run("Nomad", func(t *testing.T) { scene.NeedsNomad(t); testDoctorNomad(scene.NewIn(t, w)) })
 	t.Run("bind_addr", func(t *testing.T) { testDoctorBindAddr(scene.NewIn(t, w)) })
@@ -80,6 +81,24 @@ func testDoctorTwoInterfaces(s *scene.Scene) {
 	s.Equal(`interface = "eth0"`, fix)
 	s.Configure(h, s.HCL(scene.Config{VIP: fix}))
 	s.CLI.Found(s.CLI.Doctor(h), "interfaces", "ok")
+}
+
+// testDoctorNoGateway leads the default route of one member to another card.
+func testDoctorNoGateway(s *scene.Scene) {
+	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
+	s.IP(h1, "link add spare up type veth peer name spare-end", "link set spare-end up", "address add 192.0.2.2/24 dev spare", "route replace default via 192.0.2.1")
+	defer s.IP(h1, "link del spare", "route replace default via "+s.Gateway.Addr.String())
+	s.StartOn(scene.Config{}, h1, h2, h3)
+	for _, h := range s.Servers {
+		s.Await(s.Store.MemberOn(h))
+	}
+	found := s.CLI.Found(s.CLI.Doctor(h1), "gateway", "warning")
+	s.Contains(found.Cost, "clients of other subnets")
+	s.Contains(found.Fix, "via "+s.Gateway.Addr.String())
+	s.CLI.Found(s.CLI.Doctor(h2), "gateway", "ok")
+	s.IP(h1, "route add default table 100 via "+s.Gateway.Addr.String())
+	defer s.IP(h1, "route flush table 100")
+	s.CLI.Found(s.CLI.Doctor(h1), "gateway", "ok")
 }
 
 func testDoctorProxyARP(s *scene.Scene) {

@@ -57,8 +57,13 @@ func Remote(addr netip.Addr, own []netip.Prefix, others []kv.DescribedLink) bool
 // are here. The address then belongs on that segment, as in a routed block of which only one host has a fixed address.
 func NeighborHasSubnet(addr netip.Addr, here []netip.Prefix, others []kv.DescribedLink) bool {
 	return slices.ContainsFunc(others, func(l kv.DescribedLink) bool {
-		return hasSubnet(l, addr) && slices.ContainsFunc(here, func(own netip.Prefix) bool { return neighbors(l, own) })
+		return hasSubnet(l, addr) && SharesSegment(l, here)
 	})
+}
+
+// SharesSegment reports whether a member's link is on the segment of the link whose addresses are here.
+func SharesSegment(l kv.DescribedLink, here []netip.Prefix) bool {
+	return slices.ContainsFunc(here, func(own netip.Prefix) bool { return neighbors(l, own) })
 }
 
 // neighbors reports whether the link and a host's own address are on one segment. Subnets of different segments may nest, so each

@@ -46,6 +46,9 @@ type DescribedLink struct {
 	MACs      []string       `json:"macs"`
 	Addrs     []netip.Prefix `json:"addrs,omitempty"` // the host's own
 	LinkLocal netip.Addr     `json:"link_local,omitzero"`
+	// Gateway and Gateway6 are those of its default routes. Only doctor reads them.
+	Gateway  netip.Addr `json:"gateway,omitzero"`
+	Gateway6 netip.Addr `json:"gateway6,omitzero"`
 }
 
 // The kinds of probe.
