@@ -63,6 +63,23 @@ func TestMakeInstall(t *testing.T) {
 	assert.Empty(t, run(t, "find", destdir, "-type", "f", "!", "-path", prefix+"/*"), "files outside PREFIX")
 }
 
+func TestMakeUninstall(t *testing.T) {
+	destdir := filepath.Join(t.TempDir(), "staging area")
+	prefix := filepath.Join(destdir, "opt/vip")
+	others := []string{"bin/consul", "lib/systemd/system/consul.service.d/own.conf", "share/man/man1/consul-vip-own.1"}
+	for _, name := range others {
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(prefix, name)), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(prefix, name), nil, 0o644))
+	}
+	binary := filepath.Join(t.TempDir(), "consul-vip") // newer than the source, so make does not build it
+	require.NoError(t, os.WriteFile(binary, nil, 0o755))
+	for _, target := range []string{"uninstall", "install", "uninstall"} {
+		run(t, "make", target, "BIN="+binary, "DESTDIR="+destdir, "PREFIX=/opt/vip")
+	}
+	assert.ElementsMatch(t, others, strings.Fields(run(t, "find", prefix, "-type", "f", "-printf", "%P ")))
+	assert.NoDirExists(t, filepath.Join(prefix, "share/doc/consul-vip"))
+}
+
 func TestGoInstall(t *testing.T) {
 	bin := t.TempDir()
 	t.Setenv("GOBIN", bin)
