@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -34,6 +35,50 @@ const (
 	masquerading = `table ip containers { chain out { type nat hook postrouting priority srcnat; ip saddr 172.26.64.0/20 masquerade; }; }` + "\n"
 )
 
+// egressFiles are those of the page, in its order.
+var egressFiles = []string{"/etc/egress.nft", "/etc/systemd/system/egress.service", "/etc/systemd/system/nftables.service.d/egress.conf"}
+
+// TestEgressRulesAreLoaded boots a host on which the page's unit is enabled, beside each of the two firewalls. The rules must
+// then outlast all that nftables.service does.
+func TestEgressRulesAreLoaded(t *testing.T) {
+	t.Parallel()
+	needsDebian(t)
+	// What matters of firewalld is that it keeps nftables.service from starting.
+	const firewalld = "[Unit]\nConflicts=nftables.service\n[Service]\nExecStart=/bin/sleep infinity\n"
+	page := openPage(t, "recipes/egress.md")
+	page.next("service {")
+	texts := map[string]string{"/etc/systemd/system/firewalld.service": firewalld}
+	for _, path := range egressFiles {
+		texts[path] = page.file(path)
+	}
+	enable := page.next("systemctl daemon-reload")
+
+	s := scene.NewIn(t, scene.OwnLab(t, lab.ClusterConfig{Hosts: 2, ClientAgents: true, ConsulNetwork: true}))
+	for i, firewall := range []string{"firewalld", "nftables"} {
+		b := &scene.System{Scene: s, Host: s.Servers[i]}
+		files := map[string]string{}
+		for path, text := range texts {
+			var err error
+			files[path], err = b.Host.WriteFile(filepath.Base(path), []byte(text))
+			s.NoError(err)
+		}
+		loaded := func(after string) {
+			t.Helper()
+			s.Equal(1, strings.Count(b.Does("nft", "list", "ruleset"), "snat to 10.77.0.100"), "the rules beside %s, after %s", firewall, after)
+		}
+		b.Boot(files, "egress.service", "nftables.service", firewall+".service")
+		b.Does("systemctl", "is-system-running", "--wait")
+		b.Does("systemctl", "is-active", firewall)
+		loaded("the boot")
+		for _, verb := range []string{"start", "restart", "reload", "stop", "start"} {
+			b.Does("systemctl", verb, "nftables")
+			loaded(verb)
+		}
+		b.Does("sh", "-ec", enable)
+		s.Contains(b.Does("systemctl", "list-dependencies", "multi-user.target"), "egress.service")
+	}
+}
+
 // TestRecipeEgress follows docs/recipes/egress.md. Through a move of the sender and a kill of the agent, the partner
 // must see no other source than the virtual IP, and nothing from a host without it.
 func TestRecipeEgress(t *testing.T) {
@@ -63,12 +108,11 @@ func TestRecipeEgress(t *testing.T) {
 
 	r.deploysPools(`pool "default" { addresses = ["10.77.0.100"] }`)
 	write(first, "sender.nomad.hcl", fmt.Sprintf(senderJob, r.page.next("service {")))
-	r.writes("/etc/egress.nft")
-	r.runs("nft -f", r.systems...)
+	for _, path := range egressFiles {
+		r.writes(path)
+	}
+	r.runs("systemctl daemon-reload", r.systems...)
 	for _, b := range r.systems {
-		r.does(b, "nft -f /etc/egress.nft; test $(nft list table ip egress | grep -c snat.to) = 1")
-		// The lab's kernel outlasts a boot, so this does what a boot does to the rules.
-		r.does(b, "nft delete table ip egress; systemctl is-enabled nftables; systemctl start nftables")
 		r.NoError(b.Host.Filter(t.Context(), masquerading))
 	}
 	r.does(first, "nomad job run -detach sender.nomad.hcl")
