@@ -59,7 +59,7 @@ func (r *recipe) hasToken(b *scene.System, path string) string {
 	return token
 }
 
-// TestTokensOfTheManual pastes the block for the tokens in good and in bad situations, and then deletes a host's token and policy.
+// TestTokensOfTheManual pastes the block for the tokens in good and in bad situations, and then deletes old tokens, and a host's token and policy.
 func TestTokensOfTheManual(t *testing.T) {
 	t.Parallel()
 	for _, shell := range []string{"bash", "zsh"} {
@@ -75,6 +75,7 @@ func testTokens(t *testing.T, shell string) {
 	r := bootRecipe(t, openPage(t, tokensSection), lab.ClusterConfig{ClientAgents: true, Token: scene.ManagementToken})
 	h1, h2, h3 := r.systems[0], r.systems[1], r.systems[2]
 	r.page.next("(") // tokensFor reads it
+	deleteOld := r.page.next("(")
 	two, three := tokensFor(t, "h1", "h2"), tokensFor(t, "h1", "h2", "h3.example.com")
 	acl := func(want string) scene.Condition {
 		return r.prints(h1, "consul-vip doctor -config=vip.hcl -token-file="+tokenFile+" || true", want)
@@ -118,7 +119,7 @@ func testTokens(t *testing.T, shell string) {
 	write(h1, "vip.hcl", `pool "teams" { addresses = ["10.77.0.100"] }`)
 	r.Await(acl(`fix: service_prefix "" { policy = "read" }`))
 	r.NoError(h2.Host.Unplug("eth0"))
-	stops(asManager+three, "Failed to connect to h2")
+	stops(asManager+three, "h1 is ready\ncurl: ") // it finds no route, or times out
 	r.NoError(h2.Host.Plug("eth0"))
 	r.Await(r.prints(h1, "ping -c 1 -W 1 h2", ""))
 	kept := stored()[:2]
@@ -138,6 +139,34 @@ func testTokens(t *testing.T, shell string) {
 	}
 	h2.Does("rm", tokenFile)
 	succeeds(three)
+
+	// h2 has just got a new token, as after a rotation or a replacement. h3 gets one too.
+	deletesOld := func(node string) string { return asManager + strings.Replace(deleteOld, "node=h1", "node="+node, 1) }
+	tokensOf := func(policy string) int {
+		return strings.Count(r.administers("consul acl token list"), "- "+policy+"\n")
+	}
+	h3.Does("rm", tokenFile)
+	succeeds(three)
+	current := r.hasToken(h2, tokenFile)
+	for token, says := range map[string]string{
+		"": "lacks the host's policy", own: "lacks the host's policy", "0a0a0a0a-0a0a-0a0a-0a0a-0a0a0a0a0a0a": "ACL not found",
+	} {
+		write(h2, tokenFile, token)
+		stops(deletesOld("h2"), says)
+	}
+	h2.Does("mv", tokenFile, "/root/token")
+	stops(deletesOld("h2"), "")
+	h2.Does("mv", "/root/token", tokenFile)
+	write(h2, tokenFile, current)
+	for node, policy := range map[string]string{"h2": "consul-vip-h2", "h3.example.com": "consul-vip-h3_example_com"} {
+		r.Equal(2, tokensOf(policy), policy)
+		succeeds(deletesOld(node))
+		r.Equal(1, tokensOf(policy), policy)
+		succeeds(deletesOld(node))
+	}
+	for _, b := range r.systems {
+		r.hasToken(b, tokenFile)
+	}
 
 	r.administers(r.page.next("consul acl token list"))
 	for _, kind := range []string{"token", "policy"} {
