@@ -58,6 +58,14 @@ func (r *recipe) startsAgentsWithTokens(hcl string) {
 		_, token := (&scene.Access{Scene: r.Scene}).Grant(scene.HostPolicy(r.T.T, b.Host))
 		write(b, tokenFile, token.SecretID)
 		write(b, "/etc/consul-vip/vip.hcl", hcl)
+	}
+	r.startsAgents()
+}
+
+// startsAgents starts the shipped unit on every host, with the host's token as a credential.
+func (r *recipe) startsAgents() {
+	r.T.Helper()
+	for _, b := range r.systems {
 		write(b, "/etc/systemd/system/"+scene.Unit+".d/token.conf",
 			"[Service]\nLoadCredential=token:"+tokenFile+"\nEnvironment=CONSUL_HTTP_TOKEN_FILE=%d/token\n")
 		r.does(b, "systemctl daemon-reload; systemctl start consul-vip")
