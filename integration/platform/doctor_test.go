@@ -63,7 +63,7 @@ func TestDoctorBesideTheJob(t *testing.T) {
 	s.NoError(h.AddAddress("eth0", own))
 	s.Await(finds("nomad problem .* before the host's own address", examine))
 	s.NoError(s.nomad.Restart(h))
-	s.AwaitWithin(2*scene.Soon, finds("nomad problem Nomad started while", examine))
+	s.AwaitWithin(2*scene.Soon, finds("nomad problem Nomad started or was reloaded while", examine))
 	s.Stop(owner)
 
 	run("-binary=/no/binary")

@@ -9,7 +9,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/system/nomad"
 )
 
-// nomadClient is what the Nomad client of this host found at its start, in its order.
+// nomadClient is what the Nomad client of this host found at its start or last reload, in its order.
 type nomadClient struct {
 	Addrs []nomadAddress
 
@@ -24,8 +24,8 @@ type nomadAddress struct {
 }
 
 // nomadAddresses finds floating addresses that Nomad gives, or would give, to allocations. A client reads the addresses of
-// its interface at its start, and a port gets the first on which it is free. Linux lists IPv4 before IPv6, IPv4
-// addresses from the oldest and IPv6 addresses from the newest. No setting excludes one from the default network.
+// its interface at its start, and from 1.11.2 on also at each reload. A port gets the first on which it is free. Linux lists IPv4 before
+// IPv6, IPv4 addresses from the oldest and IPv6 addresses from the newest. No setting excludes one from the default network.
 func nomadAddresses(f *Facts) []Finding {
 	switch {
 	case f.NomadErr != nil:
@@ -44,7 +44,7 @@ func nomadAddresses(f *Facts) []Finding {
 		return []Finding{nomadFirst(f, own[0], len(taken) > 0)}
 	case len(taken) > 0:
 		return []Finding{{
-			Status: Problem, Found: fmt.Sprintf("Nomad started while this host had %s, and takes it for the host's own", taken[0].Addr),
+			Status: Problem, Found: fmt.Sprintf("Nomad started or was reloaded while this host had %s, and takes it for the host's own", taken[0].Addr),
 			Cost: "an allocation can get it, and is unreachable when it moves",
 			Fix:  operate(f, "drain") + " && systemctl restart nomad && sleep 10 && " + operate(f, "undrain"),
 		}}
@@ -53,7 +53,7 @@ func nomadAddresses(f *Facts) []Finding {
 		if len(own) > 0 && l.Name == own[0].Device && len(l.Ahead) > 0 && l.Ahead[0].Is4() == own[0].Addr.Is4() {
 			return []Finding{{
 				Status: Problem, Found: fmt.Sprintf("%s lists %s before the host's own address, which was added again later", l.Name, list(l.Ahead)),
-				Cost: "if Nomad starts now, new allocations get the floating address, and are unreachable when it moves",
+				Cost: "if Nomad starts now, or is reloaded from 1.11.2 on, new allocations get the floating address, and are unreachable when it moves",
 				Fix:  operate(f, "drain") + " && " + operate(f, "undrain"),
 			}}
 		}
@@ -84,13 +84,13 @@ func listedFirst(links []hostLink, first nomadAddress) []netip.Addr {
 func nomadFirst(f *Facts, own nomadAddress, happened bool) Finding {
 	addrs := list(listedFirst(f.Links, own))
 	finding := Finding{
-		Status: Problem, Found: fmt.Sprintf("if Nomad starts while this host has %s, it takes that for the host's first address", addrs),
+		Status: Problem, Found: fmt.Sprintf("if Nomad starts, or is reloaded from 1.11.2 on, while this host has %s, it takes that for the host's first address", addrs),
 		Cost:  "new allocations get the floating address, and are unreachable when it moves",
 		Fix:   fmt.Sprintf(`host_network "own" { cidr = %q }`, netip.PrefixFrom(own.Addr, own.Addr.BitLen())),
 		Where: `Nomad's client block, with host_network = "own" in the ports of the jobs`,
 	}
 	if happened {
-		finding.Found = fmt.Sprintf("Nomad started while this host had %s, and takes that for the host's first address", addrs)
+		finding.Found = fmt.Sprintf("Nomad started or was reloaded while this host had %s, and takes that for the host's first address", addrs)
 	}
 	floating := f.floatingSet()
 	for _, a := range f.Nomad.Addrs {
