@@ -19,6 +19,9 @@ type Certificates struct {
 	CA     string // the certificate that signed both others
 	Server Certificate
 	Client Certificate
+
+	ca    *x509.Certificate
+	caKey *ecdsa.PrivateKey
 }
 
 // Certificate is a certificate and its private key, as files.
@@ -42,16 +45,18 @@ func NewCertificates(dir string) (*Certificates, error) {
 	if err := sign(ca, ca, key, key, c.CA); err != nil {
 		return nil, err
 	}
+	c.ca = ca
+	c.caKey = key
 	for _, leaf := range []Certificate{c.Server, c.Client} {
-		if err := leaf.write(ca, key); err != nil {
+		if err := c.Issue(leaf, ca.NotAfter); err != nil {
 			return nil, err
 		}
 	}
 	return c, nil
 }
 
-// write makes a new key and has the CA sign a certificate for it.
-func (c Certificate) write(ca *x509.Certificate, caKey *ecdsa.PrivateKey) error {
+// Issue writes a new key, and a certificate for it that has been valid for an hour, and expires at end.
+func (c *Certificates) Issue(to Certificate, end time.Time) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -60,10 +65,12 @@ func (c Certificate) write(ca *x509.Certificate, caKey *ecdsa.PrivateKey) error 
 	if err != nil {
 		return err
 	}
-	if err := writePEM(c.Key, "PRIVATE KEY", der); err != nil {
+	if err := writePEM(to.Key, "PRIVATE KEY", der); err != nil {
 		return err
 	}
-	return sign(template(filepath.Base(c.Cert)), ca, key, caKey, c.Cert)
+	leaf := template(filepath.Base(to.Cert))
+	leaf.NotAfter = end
+	return sign(leaf, c.ca, key, c.caKey, to.Cert)
 }
 
 func template(name string) *x509.Certificate {
