@@ -53,7 +53,7 @@ var mishaps = []mishap{
 		s.Signal(p, syscall.SIGCONT)
 		s.Await(scene.Ended(p))
 	}},
-	{"failed-check", "not healthy", func(s *historyScene, owner, _ *lab.Host) {
+	{"failed-check", "is critical; the check had failed for ", func(s *historyScene, owner, _ *lab.Host) {
 		agent := s.Cluster.Of(owner).API.Agent()
 		s.NoError(agent.UpdateTTL(s.service, "", api.HealthCritical))
 		s.TakenOver(owner)

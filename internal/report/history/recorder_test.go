@@ -93,6 +93,24 @@ func TestAnAddressKeepsItsOrder(t *testing.T) {
 	})
 }
 
+func TestADepartureTellsHowLongTheCheckHadFailed(t *testing.T) {
+	recording(t, func(t *testing.T, r *rig) {
+		hangs := cause.Since(cause.FailedCheck.Errorf("check web: timed out"), time.Now())
+		time.Sleep(54 * time.Second)
+		for i := range 2 {
+			r.Left(Departure{Addr: address(i), Reason: kv.ErrUnfit, Unfit: hangs, To: "h2"})
+			time.Sleep(together / 2)
+		}
+		r.Left(Departure{Addr: address(2), Reason: cause.Requested.Errorf("moved"), Unfit: hangs, To: "h2"})
+		r.stop()
+		entries := r.entries()
+		require.Len(t, entries, 2, "addresses that move together stay one entry")
+		assert.Equal(t, "check web: timed out; the check had failed for 54.1s", entries[0].Detail)
+		assert.Nil(t, entries[0].Down)
+		assert.Equal(t, "moved", entries[1].Detail)
+	})
+}
+
 // nameless is h1 before its Consul agent has answered.
 type nameless struct{ alone }
 
