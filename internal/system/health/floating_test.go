@@ -13,7 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-func noneFloats(netip.Addr) bool { return false }
+var noneFloats Floating = func(netip.Addr) bool { return false }
 
 func TestNameOfAFloatingAddress(t *testing.T) {
 	page := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})

@@ -72,7 +72,7 @@ func TestInstancesOfAService(t *testing.T) {
 				var reasons []string
 				agent.Store(c.steps[0].answer)
 				go Check(t.Context(), config.Check{Service: "web", Interval: interval, Timeout: interval / 2, Rise: 1, Fall: 1}, &agent, nil,
-					noneFloats, State{}, func(s State) { reasons = append(reasons, s.Reason) })
+					noneFloats.Dial, State{}, func(s State) { reasons = append(reasons, s.Reason) })
 				time.Sleep(950 * time.Millisecond) // so that a run falls into the first moment
 				for _, s := range c.steps {
 					agent.Store(s.answer)
@@ -102,7 +102,7 @@ func TestWarning(t *testing.T) {
 		c := config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 2, Fall: 2}
 		agent.Store(warns)
 		assert.Equal(t, warned, Once(t.Context(), c, &agent, noneFloats))
-		go Check(t.Context(), c, &agent, nil, noneFloats, State{}, func(s State) { state.Store(s) })
+		go Check(t.Context(), c, &agent, nil, noneFloats.Dial, State{}, func(s State) { state.Store(s) })
 		time.Sleep(time.Second / 2) // so that each change falls between two runs
 		assert.Equal(t, warned, after(1, warns), "from the start")
 		assert.Equal(t, warned, after(1, passing), "before rise")
@@ -134,7 +134,7 @@ func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
 		)
 		agent.Store(instances{{ID: "web", Checks: 1}})
 		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
-			noneFloats, State{}, func(s State) { fit.Store(s.Fit) })
+			noneFloats.Dial, State{}, func(s State) { fit.Store(s.Fit) })
 		time.Sleep(time.Second / 2) // so that each change falls between two runs
 		agent.down.Store(true)
 		time.Sleep(time.Second)
@@ -157,7 +157,7 @@ func TestRefusedCheckKeepsItsResult(t *testing.T) {
 		agent.refuses.Store(true)
 		inherited := State{Known: true, Fit: true}
 		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second, Rise: 1, Fall: 1}, &agent, nil,
-			noneFloats, inherited, func(s State) { states = append(states, s) })
+			noneFloats.Dial, inherited, func(s State) { states = append(states, s) })
 		synctest.Sleep(time.Minute)
 		agent.refuses.Store(false)
 		synctest.Sleep(time.Minute)
