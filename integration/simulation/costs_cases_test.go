@@ -11,7 +11,23 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// A costCase is a row of the table of costs.
+// tableOfEvents returns the table of what ordinary events cost.
+func tableOfEvents() *costTable {
+	table := &costTable{
+		file: "costs.txt", subject: "ordinary events", key: "event,on_outage,site",
+		columns: []int{downMillis, movedMillis, arpFrames, pingFrames, moveCount, exitCount},
+	}
+	for _, e := range ordinaryEvents {
+		var rows []costRow
+		for _, c := range casesOf(e) {
+			rows = append(rows, costRow{c.String(), c.number, c.measure})
+		}
+		table.events = append(table.events, rows)
+	}
+	return table
+}
+
+// A costCase is a row of that table.
 type costCase struct {
 	event    ordinaryEvent
 	onOutage string

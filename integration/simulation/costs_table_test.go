@@ -3,6 +3,8 @@ package simulation
 import (
 	"fmt"
 	"os"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -10,37 +12,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const costsFile = "costs.txt"
-
-// The columns of the table.
+// The columns of the tables.
 const (
 	downMillis  = iota // the longest time in which an address had no host, or one with a dead service
 	movedMillis        // from the event to the last move
 	arpFrames          // ARP and ND, from all stations
 	pingFrames
 	moveCount
-	exitCount // of processes that nobody has ended
+	exitCount    // of processes that nobody has ended
+	noPageMillis // all the time in which the address led to no web server that works
 	columns
 )
 
+var (
+	headings = [columns]string{"down_ms", "moved_ms", "arp", "pings", "moves", "exits", "no_page_ms"}
+	widths   = [columns]int{8, 8, 6, 6, 5, 5, 10}
+)
+
 type cost [columns]int
-
-func (c cost) String() string {
-	return fmt.Sprintf("[down_ms %d, moved_ms %d, arp %d, pings %d, moves %d, exits %d]", c.cells()...)
-}
-
-func (c cost) cells() (cells []any) {
-	for _, n := range c {
-		cells = append(cells, n)
-	}
-	return cells
-}
 
 // A column may grow by a percentage of its old value, plus its slack. Moves and exits may not grow.
 // Virtual time has no noise, so a gap needs only room for rounding.
 var (
 	slackPercent = cost{movedMillis: 50, arpFrames: 50, pingFrames: 50}
-	slack        = cost{downMillis: 2, movedMillis: 3000, arpFrames: 50, pingFrames: 500}
+	slack        = cost{downMillis: 2, movedMillis: 3000, arpFrames: 50, pingFrames: 500, noPageMillis: 20}
 )
 
 func (c cost) exceeds(old cost) bool {
@@ -61,10 +56,10 @@ func (c cost) farExceeds(old cost) bool {
 // firstRuns counts the rows of one event whose first run far exceeds the table.
 type firstRuns struct {
 	rows  int
-	worse []costCase
+	worse []costRow
 }
 
-func (f *firstRuns) add(c costCase, first, row cost) {
+func (f *firstRuns) add(c costRow, first, row cost) {
 	f.rows++
 	if first.farExceeds(row) {
 		f.worse = append(f.worse, c)
@@ -96,35 +91,68 @@ func (s *spread) add(c cost) {
 // fits reports whether the runs are neither clearly worse nor clearly better than a row.
 func (s spread) fits(row cost) bool { return !s.best.exceeds(row) && !row.exceeds(s.worst) }
 
-// costTable has the rows of costsFile by their names.
-type costTable map[string]cost
+// A costRow is what a row of a table measures.
+type costRow struct {
+	name    string
+	number  uint64 // among the rows of its event
+	measure func(t *testing.T, seed uint64) cost
+}
 
-func readCosts(t *testing.T) costTable {
-	text, err := os.ReadFile(costsFile)
+func (r costRow) String() string { return r.name }
+
+// A costTable is a file with recorded costs.
+type costTable struct {
+	file, subject string
+	key           string // the heading of the rows' names
+	columns       []int
+	events        [][]costRow     // the rows of each event
+	costs         map[string]cost // by the names of the rows
+}
+
+func (table *costTable) read(t *testing.T) {
+	text, err := os.ReadFile(table.file)
 	require.NoError(t, err)
-	table := costTable{}
+	table.costs = map[string]cost{}
 	for line := range strings.Lines(string(text)) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		name, c := "", cost{}
-		_, err := fmt.Sscan(line, &name, &c[0], &c[1], &c[2], &c[3], &c[4], &c[5])
-		require.NoError(t, err, line)
-		table[name] = c
+		cells := strings.Fields(line)
+		require.Len(t, cells, 1+len(table.columns), line)
+		var c cost
+		for i, column := range table.columns {
+			c[column], err = strconv.Atoi(cells[1+i])
+			require.NoError(t, err, line)
+		}
+		table.costs[cells[0]] = c
 	}
-	return table
 }
 
-func (table costTable) write(t *testing.T) {
-	const format = "%-52v %8v %8v %6v %6v %5v %5v\n"
-	text := []byte("# What ordinary events cost in the simulation. `make costs` writes this file; see docs/internals/testing.md.\n")
-	text = fmt.Appendf(text, format, "# event,on_outage,site", "down_ms", "moved_ms", "arp", "pings", "moves", "exits")
-	for _, c := range costCases() {
-		if row, known := table[c.String()]; known {
-			text = fmt.Appendf(text, format, append([]any{c}, row.cells()...)...)
+func (table *costTable) write(t *testing.T) {
+	text := fmt.Appendf(nil, "# What %s cost in the simulation. `make costs` writes this file; see docs/internals/testing.md.\n", table.subject)
+	addLine := func(name string, cell func(column int) any) {
+		text = fmt.Appendf(text, "%-52s", name)
+		for _, column := range table.columns {
+			text = fmt.Appendf(text, " %*v", widths[column], cell(column))
+		}
+		text = append(text, '\n')
+	}
+	addLine("# "+table.key, func(column int) any { return headings[column] })
+	for _, row := range slices.Concat(table.events...) {
+		if c, known := table.costs[row.name]; known {
+			addLine(row.name, func(column int) any { return c[column] })
 		}
 	}
-	require.NoError(t, os.WriteFile(costsFile, text, 0o644))
+	require.NoError(t, os.WriteFile(table.file, text, 0o644))
+}
+
+// describe returns the values of the table's columns, with their headings.
+func (table *costTable) describe(c cost) string {
+	var cells []string
+	for _, column := range table.columns {
+		cells = append(cells, fmt.Sprint(headings[column], " ", c[column]))
+	}
+	return "[" + strings.Join(cells, ", ") + "]"
 }
 
 func TestSpreadOfCosts(t *testing.T) {
@@ -133,16 +161,17 @@ func TestSpreadOfCosts(t *testing.T) {
 		runs        []cost
 		worse, fits bool
 	}{
-		"noise":              {row: cost{downMillis: 5}, runs: []cost{{downMillis: 7}}, fits: true},
-		"a slower handover":  {runs: []cost{{downMillis: 45}}, worse: true},
-		"a slower takeover":  {row: cost{downMillis: 225}, runs: []cost{{downMillis: 250}, {downMillis: 270}}, worse: true},
-		"a slower check":     {row: cost{downMillis: 1505}, runs: []cost{{downMillis: 1550}}, worse: true},
-		"a longer gap":       {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 510}}, worse: true},
-		"a shorter gap":      {row: cost{downMillis: 500}, runs: []cost{{downMillis: 5}}},
-		"a jump":             {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 5}}, fits: true},
-		"twice the frames":   {row: cost{arpFrames: 800}, runs: []cost{{arpFrames: 1600}}, worse: true},
-		"one move in twenty": {row: cost{moveCount: 20}, runs: []cost{{moveCount: 21}}, worse: true},
-		"an exit":            {runs: []cost{{exitCount: 1}}, worse: true},
+		"noise":                 {row: cost{downMillis: 5}, runs: []cost{{downMillis: 7}}, fits: true},
+		"a slower handover":     {runs: []cost{{downMillis: 45}}, worse: true},
+		"a slower takeover":     {row: cost{downMillis: 225}, runs: []cost{{downMillis: 250}, {downMillis: 270}}, worse: true},
+		"a slower check":        {row: cost{downMillis: 1505}, runs: []cost{{downMillis: 1550}}, worse: true},
+		"a longer gap":          {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 510}}, worse: true},
+		"a shorter gap":         {row: cost{downMillis: 500}, runs: []cost{{downMillis: 5}}},
+		"a jump":                {row: cost{downMillis: 5}, runs: []cost{{downMillis: 500}, {downMillis: 5}}, fits: true},
+		"twice the frames":      {row: cost{arpFrames: 800}, runs: []cost{{arpFrames: 1600}}, worse: true},
+		"one move in twenty":    {row: cost{moveCount: 20}, runs: []cost{{moveCount: 21}}, worse: true},
+		"longer without a page": {row: cost{noPageMillis: 2600}, runs: []cost{{noPageMillis: 2700}}, worse: true},
+		"an exit":               {runs: []cost{{exitCount: 1}}, worse: true},
 	} {
 		var s spread
 		for _, c := range tt.runs {
@@ -169,7 +198,7 @@ func TestFirstRunsOfAnEvent(t *testing.T) {
 	} {
 		first := firstRuns{rows: tt.rows - tt.differing}
 		for range tt.differing {
-			first.add(costCase{}, tt.run, tt.row)
+			first.add(costRow{}, tt.run, tt.row)
 		}
 		assert.Equal(t, tt.oftenWorse, first.oftenWorse(), name)
 	}

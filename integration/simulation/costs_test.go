@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var costsMode = flag.String("costs", "", "`check` or write the table of costs")
+var costsMode = flag.String("costs", "", "`check` or write the tables of costs")
 
 const (
 	// costRuns is how often a case runs before its row is rewritten.
@@ -22,40 +22,41 @@ const (
 	alarmRuns = 15
 )
 
-// TestCosts measures what ordinary events cost. Some rows jump between two values, so a median would raise false alarms.
-// Instead the table has the worst of several runs, and a row has got worse if even the best run exceeds it. An event that
+// TestCosts measures what ordinary events and a service's troubles cost. Some rows jump between two values, so a median would raise false alarms.
+// Instead a table has the worst of several runs, and a row has got worse if even the best run exceeds it. An event that
 // is slow only at times passes that test in each row, so the first runs of all its rows are judged together too.
 func TestCosts(t *testing.T) {
-	table := readCosts(t)
-	if *costsMode == "" { // measuring takes minutes
-		for _, c := range costCases() {
-			assert.Contains(t, table, c.String(), "run make costs")
+	require.Contains(t, []string{"", "check", "write"}, *costsMode)
+	for _, table := range []*costTable{tableOfEvents(), tableOfTroubles()} {
+		table.read(t)
+		switch *costsMode {
+		case "": // measuring takes minutes
+			for _, row := range slices.Concat(table.events...) {
+				assert.Contains(t, table.costs, row.name, "run make costs")
+			}
+		case "check":
+			for _, rows := range table.events {
+				table.check(t, rows)
+			}
+		case "write":
+			for _, rows := range table.events {
+				table.update(t, rows)
+			}
+			table.write(t)
 		}
-		return
-	}
-	require.Contains(t, []string{"check", "write"}, *costsMode)
-	for _, e := range ordinaryEvents {
-		if *costsMode == "check" {
-			table.check(t, casesOf(e))
-		} else {
-			table.update(t, casesOf(e))
-		}
-	}
-	if *costsMode == "write" {
-		table.write(t)
 	}
 }
 
-// check fails if the cases of one event cost more than the table says.
-func (table costTable) check(t *testing.T, cases []costCase) {
+// check fails if the rows of one event cost more than the table says.
+func (table *costTable) check(t *testing.T, rows []costRow) {
 	var first firstRuns
-	for _, c := range cases {
-		t.Run(c.String(), func(t *testing.T) {
-			old := table[c.String()]
-			s := c.sample(t, alarmRuns, func(s spread) bool { return !s.best.exceeds(old) })
+	for _, c := range rows {
+		t.Run(c.name, func(t *testing.T) {
+			old := table.costs[c.name]
+			s := table.sample(t, c, alarmRuns, func(s spread) bool { return !s.best.exceeds(old) })
 			first.add(c, s.first, old)
 			if s.best.exceeds(old) {
-				t.Errorf("it costs at least %v, and did cost at most %v; if that is intended, run make costs", s.best, old)
+				t.Errorf("it costs at least %v, and did cost at most %v; if that is intended, run make costs", table.describe(s.best), table.describe(old))
 			}
 		})
 	}
@@ -66,34 +67,34 @@ func (table costTable) check(t *testing.T, cases []costCase) {
 
 // update rewrites the rows of one event that have changed. A row that still fits stays, so that the diff shows only real
 // changes, and small ones cannot add up unseen.
-func (table costTable) update(t *testing.T, cases []costCase) {
+func (table *costTable) update(t *testing.T, rows []costRow) {
 	var first firstRuns
-	for _, c := range cases {
-		t.Run(c.String(), func(t *testing.T) {
-			old, known := table[c.String()]
+	for _, c := range rows {
+		t.Run(c.name, func(t *testing.T) {
+			old, known := table.costs[c.name]
 			fits := func(s spread) bool { return known && s.fits(old) }
-			s := c.sample(t, costRuns, fits)
+			s := table.sample(t, c, costRuns, fits)
 			if !fits(s) {
-				table[c.String()] = s.worst
+				table.costs[c.name] = s.worst
 			}
-			first.add(c, s.first, table[c.String()])
+			first.add(c, s.first, table.costs[c.name])
 		})
 	}
 	if first.oftenWorse() {
 		for _, c := range first.worse {
-			table[c.String()] = c.sample(t, costRuns, func(spread) bool { return false }).worst
+			table.costs[c.name] = table.sample(t, c, costRuns, func(spread) bool { return false }).worst
 		}
 	}
 }
 
-// sample measures a case so many times, or until that is enough. Neighboring rows begin with different seeds, so that the
+// sample measures a row so many times, or until that is enough. Neighboring rows begin with different seeds, so that the
 // first runs of an event meet the timers in several phases.
-func (c costCase) sample(t *testing.T, runs uint64, enough func(spread) bool) (s spread) {
+func (table *costTable) sample(t *testing.T, c costRow, runs uint64, enough func(spread) bool) (s spread) {
 	for n := range runs {
 		seed := *seed + (c.number%costRuns+n)%runs
 		var measured cost
 		synctest.Test(t, func(t *testing.T) { measured = c.measure(t, seed) })
-		t.Logf("seed %d: %v", seed, measured)
+		t.Logf("seed %d: %v", seed, table.describe(measured))
 		s.add(measured)
 		if enough(s) {
 			break

@@ -106,16 +106,19 @@ type load struct {
 	delay, recovery time.Duration
 }
 
-// burden makes a host's service feel the load until the function that it returns is called.
-func (l load) burden(h *host) (end func()) {
+// burden makes a host's service warn under the load until the function that it returns is called.
+func (l load) burden(h *host) (end func()) { return l.afflict(h, (*host).warn) }
+
+// afflict is burden for a service that shows the load in any way.
+func (l load) afflict(h *host, ail func(*host) (cure func())) (end func()) {
 	c, stop := h.cluster, make(chan struct{})
 	var feeling sync.WaitGroup
 	feeling.Go(func() {
 		defer c.count(&h.warnings.weak)()
 		for l.await(h, true, l.delay, stop) {
-			pass := h.warn()
+			cure := ail(h)
 			l.await(h, false, l.recovery, stop)
-			pass()
+			cure()
 		}
 	})
 	return func() {
