@@ -171,8 +171,8 @@ func (s stage) stopWithWarning(h *host) (start func()) {
 // restartTime is how long a web server is down when it restarts.
 const restartTime = 4 * sec
 
-// restartInTurn restarts the owner's server, and then each other one, with a pause after each.
-func (s stage) restartInTurn(owner *host, stop func(*host) (start func()), pause time.Duration) {
+// restartInTurn restarts the owner's service, and then each other one, with a pause after each.
+func (s script) restartInTurn(owner *host, stop func(*host) (start func()), pause time.Duration) {
 	restart := func(h *host) {
 		start := stop(h)
 		time.Sleep(restartTime)

@@ -126,6 +126,21 @@ func TestADeadServiceWithAWarningAlwaysLosesItsAddress(t *testing.T) {
 	}
 }
 
+// A deployment restarts the service on each host in turn, and Consul calls each restart a warning.
+func TestADeadServiceLosesItsAddressAfterADeployment(t *testing.T) {
+	onWarnedSites(t, func(t *testing.T, s script) {
+		s.perform(func() {
+			time.Sleep(time.Minute)
+			first := s.owner()
+			s.restartInTurn(first, (*host).warn, 3*sec)
+			assert.Equal(t, first.name, s.owner().name, "the deployment has not brought the address back")
+			defer first.warn()()
+			time.Sleep(2 * sec)
+			assert.NotEqual(t, first.name, s.owner().name)
+		})
+	}, "a check", "a pool", "a group")
+}
+
 func TestAWarningMovesARestedAddressAgainAfterACalmMinute(t *testing.T) {
 	onWarnedSites(t, func(t *testing.T, s script) {
 		s.perform(func() {
