@@ -136,7 +136,7 @@ check "traefik" {
   # How many runs in a row, 1 to 100, must succeed before the service is fit, and fail
   # before it is not. Before the first ones it is not fit. Unset, fall is 2.
   # An http check with neither interval nor fall decides in one run of up to 1.5s,
-  # which repeats a failed request after 20ms.
+  # which repeats a failed request after 20ms, and an unanswered one after 1s.
   rise = 3
   fall = null
 }

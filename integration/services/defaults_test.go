@@ -15,6 +15,7 @@ import (
 type slowSite struct {
 	http.Server
 	delay atomic.Int64 // a time.Duration
+	once  atomic.Int64 // a time.Duration that only the next answer takes longer
 }
 
 func startSlowSite(s *scene.Scene, h *lab.Host) *slowSite {
@@ -22,13 +23,15 @@ func startSlowSite(s *scene.Scene, h *lab.Host) *slowSite {
 	listener, err := h.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", scene.WebPort))
 	s.NoError(err)
 	site := &slowSite{}
-	site.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { time.Sleep(time.Duration(site.delay.Load())) })
+	site.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		time.Sleep(time.Duration(site.delay.Load() + site.once.Swap(0)))
+	})
 	go func() { _ = site.Serve(listener) }() // until Close
 	s.T.Cleanup(func() { s.NoError(site.Close()) })
 	return site
 }
 
-// TestBareHTTPCheck has a check without timings bear a busy site, and notice its crash in the next run.
+// TestBareHTTPCheck has a check without timings bear a single slow request and a busy site, and notice its crash in the next run.
 func TestBareHTTPCheck(t *testing.T) {
 	const (
 		busy, crashWithin = 1200 * time.Millisecond, 1300 * time.Millisecond
@@ -44,6 +47,8 @@ func TestBareHTTPCheck(t *testing.T) {
 		startServices(s, fmt.Sprintf(`check "web" { http = "http://127.0.0.1:%d/" }`, scene.WebPort), scene.RequireWeb)
 		owner := s.InstanceOn(h1)
 
+		site.once.Store(int64(2 * time.Second))
+		s.Pass(4 * time.Second)
 		site.delay.Store(int64(busy))
 		s.Pass(4 * busy)
 		site.delay.Store(0)
