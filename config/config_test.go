@@ -169,7 +169,8 @@ var goodSources = []struct {
 		}
 		text, quick, ok := usual("text"), usual("quick"), usual("ok")
 		text.HTTP, text.ExpectText = "http://[::1]:8080", "pong"
-		text.Timeout, text.Retry, text.Fall = 1500*time.Millisecond, 20*time.Millisecond, 1
+		text.Timeout, text.Retry = 1500*time.Millisecond, 20*time.Millisecond
+		text.Rise, text.Fall = 1, 1
 		quick.TCP, quick.Interval = "localhost:443", 200*time.Millisecond
 		ok.Command = []string{"/usr/local/bin/ok", "-q"}
 		c.Checks = []config.Check{{

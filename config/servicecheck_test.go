@@ -47,24 +47,24 @@ func TestTimesOfACheck(t *testing.T) {
 	const ms, http, tcp = time.Millisecond, `http = "http://127.0.0.1/"`, `tcp = "127.0.0.1:80"`
 	type times struct {
 		interval, timeout, retry time.Duration
-		fall                     int
+		rise, fall               int
 	}
 	for keys, want := range map[string]times{
-		http:                                    {time.Second, 1500 * ms, 20 * ms, 1},
-		http + `; interval = null; fall = null`: {time.Second, 1500 * ms, 20 * ms, 1},
-		http + `; timeout = "2s"`:               {time.Second, 2 * time.Second, 20 * ms, 1},
-		http + `; rise = 1`:                     {time.Second, 1500 * ms, 20 * ms, 1},
-		http + `; interval = "300ms"`:           {300 * ms, 900 * ms, 0, 2},
-		http + `; fall = 1`:                     {time.Second, 900 * ms, 0, 1},
-		tcp:                                     {time.Second, 900 * ms, 0, 2},
-		tcp + `; interval = "200ms"`:            {200 * ms, 900 * ms, 0, 2},
-		tcp + `; timeout = "200ms"`:             {time.Second, 200 * ms, 0, 2},
-		`service = "web"`:                       {time.Second, 900 * ms, 0, 1},
-		`command = ["true"]`:                    {time.Second, 900 * ms, 0, 2},
+		http:                                    {time.Second, 1500 * ms, 20 * ms, 1, 1},
+		http + `; interval = null; fall = null`: {time.Second, 1500 * ms, 20 * ms, 1, 1},
+		http + `; timeout = "2s"`:               {time.Second, 2 * time.Second, 20 * ms, 1, 1},
+		http + `; rise = 3`:                     {time.Second, 1500 * ms, 20 * ms, 3, 1},
+		http + `; interval = "300ms"`:           {300 * ms, 900 * ms, 0, 3, 2},
+		http + `; fall = 1`:                     {time.Second, 900 * ms, 0, 3, 1},
+		tcp:                                     {time.Second, 900 * ms, 0, 3, 2},
+		tcp + `; interval = "200ms"`:            {200 * ms, 900 * ms, 0, 3, 2},
+		tcp + `; timeout = "200ms"`:             {time.Second, 200 * ms, 0, 3, 2},
+		`service = "web"`:                       {time.Second, 900 * ms, 0, 1, 1},
+		`command = ["true"]`:                    {time.Second, 900 * ms, 0, 3, 2},
 	} {
 		cfg, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\n%s\n}", strings.ReplaceAll(keys, ";", "\n")))
 		require.NoError(t, err)
 		c := cfg.Checks[0]
-		assert.Equal(t, want, times{c.Interval, c.Timeout, c.Retry, c.Fall}, keys)
+		assert.Equal(t, want, times{c.Interval, c.Timeout, c.Retry, c.Rise, c.Fall}, keys)
 	}
 }

@@ -134,10 +134,10 @@ check "traefik" {
   timeout  = null
 
   # How many runs in a row, 1 to 100, must succeed before the service is fit, and fail
-  # before it is not. Before the first ones it is not fit. Unset, fall is 2.
-  # An http check with neither interval nor fall decides in one run of up to 1.5s,
-  # which repeats a failed request after 20ms, and an unanswered one after 1s.
-  rise = 3
+  # before it is not. Before the first ones it is not fit. Unset: 3 and 2.
+  # For an http check with neither interval nor fall, both are 1. Its run may take 1.5s,
+  # and repeats a failed request after 20ms, and an unanswered one after 1s.
+  rise = null
   fall = null
 }
 

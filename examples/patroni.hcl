@@ -3,12 +3,12 @@
 
 check "primary" {
   http = "http://127.0.0.1:8008/primary"
-  rise = 1
 }
 
 # A replica that is at most 16 MB behind the primary.
 check "replica" {
   http = "http://127.0.0.1:8008/replica?lag=16MB"
+  rise = 3 # a replica that has only just caught up may fall behind again
 }
 
 vip "10.77.0.100" {

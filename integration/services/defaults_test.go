@@ -66,3 +66,27 @@ func TestBareHTTPCheck(t *testing.T) {
 		s.Less(scene.Ran(crashed, noticed), crashWithin, "time until the check fails")
 	})
 }
+
+// TestRestartsInTurn stops the second host's web server as soon as the first one answers again. The address returns with that
+// host's next check.
+func TestRestartsInTurn(t *testing.T) {
+	scene.Tries(t, func(t *testing.T) {
+		s := newSite(scene.New(t))
+		h1, h2 := s.Servers[0], s.Servers[1]
+		s.startAgent(h1, s.ConsulVIP, "")
+		s.Await(served(s.Scene, h1))
+		s.startAgent(h2, s.ConsulVIP, "")
+		s.crash(h1)
+		s.Await(served(s.Scene, h2))
+
+		s.webs[h1] = s.Services.Web(h1, 200)
+		s.NoError(s.webs[h2].Kill())
+		stopped, stop := time.Now(), s.visit()
+		s.Await(served(s.Scene, h1))
+		s.Pass(time.Second)
+		pages := stop()
+		s.NotEmpty(pages)
+		t.Logf("no page for %s", pages[0].at.Sub(stopped))
+		s.Less(scene.Ran(stopped, pages[0].at), 1800*time.Millisecond, "time without a page") // three runs take 2 s or more
+	})
+}
