@@ -1,6 +1,7 @@
 package health
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/pem"
 	"errors"
@@ -166,6 +167,45 @@ func TestHostHeaderAsTheTLSNameAfter421(t *testing.T) {
 			require.EqualError(t, err, tt.reason)
 		})
 	}
+}
+
+func TestLaterRunsBeginWithTheNameThatWorked(t *testing.T) {
+	if !trusting(t) {
+		return
+	}
+	caddy, askedCaddy := site(t, "example.com")
+	second, askedSecond := apache(t, func(http.ResponseWriter, *http.Request) {})
+	plain, askedPlain := site(t, "")
+	for _, url := range []string{caddy, second, plain} {
+		check := httpChecker(noneFloats.Dial, config.Check{HTTP: url, Header: map[string]string{"Host": "example.com"}})
+		for range 3 {
+			require.NoError(t, check(t.Context()))
+		}
+	}
+	assert.Equal(t, []string{"", "example.com", "example.com", "example.com"}, askedCaddy())
+	assert.Equal(t, []string{"", "example.com", "example.com", "example.com"}, askedSecond())
+	assert.Equal(t, []string{"", "", ""}, askedPlain())
+}
+
+// A proxy sends a handshake without a name to another site, which starts only after the check.
+func TestDeadSiteDoesNotLeadToAnother(t *testing.T) {
+	if !trusting(t) {
+		return
+	}
+	shop, _ := site(t, "example.com")
+	other, askedOther := site(t, "")
+	behind := shop
+	proxy := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return noneFloats.Dial(ctx, network, strings.TrimPrefix(behind, "https://"))
+	}
+	check := httpChecker(proxy, config.Check{HTTP: "https://127.0.0.1/", Header: map[string]string{"Host": "example.com"}})
+	require.NoError(t, check(t.Context()))
+	behind = other
+	require.Error(t, check(t.Context()))
+	require.Error(t, check(t.Context()))
+	assert.Equal(t, []string{"example.com", "example.com"}, askedOther())
+	behind = shop
+	require.NoError(t, check(t.Context()))
 }
 
 func TestRequestAfter421EndsWithItsRun(t *testing.T) {
