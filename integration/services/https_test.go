@@ -3,8 +3,13 @@ package services
 // The guide's check of an HTTPS site.
 
 import (
+	"crypto/tls"
 	"fmt"
+	"io"
+	"log"
+	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
@@ -66,5 +71,41 @@ func TestCheckFailsOnlyItsFirstHandshake(t *testing.T) {
 	agent := startHTTPSCheck(s, h, port, fileOn(s, h, "store.pem", ca))
 	s.Await(tenMore(func() int { return strings.Count(proxy.String(), "GET / HTTP") }))
 	s.Equal(1, strings.Count(proxy.String(), "SSL handshake failure"), proxy.String())
+	s.Empty(scene.Logged(agent, becameUnfit))
+}
+
+// TestCheckTrustsANewCA has a web server of its own, because a restart for the new certificate could fail the check.
+func TestCheckTrustsANewCA(t *testing.T) {
+	t.Parallel()
+	s, port := scene.New(t), nextPort()
+	h := s.Servers[0]
+	var (
+		current  atomic.Pointer[tls.Certificate]
+		requests atomic.Int64
+	)
+	install := func(pem string) {
+		certificate, err := tls.X509KeyPair([]byte(pem), []byte(pem))
+		s.NoError(err)
+		current.Store(&certificate)
+	}
+	served := func() int { return int(requests.Load()) }
+	oldCA, oldPEM := newCertificate(s)
+	install(oldPEM)
+	listener, err := h.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
+	s.NoError(err)
+	server := &http.Server{
+		Handler:   http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }),
+		TLSConfig: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return current.Load(), nil }},
+		ErrorLog:  log.New(io.Discard, "", 0),
+	}
+	go func() { _ = server.ServeTLS(listener, "", "") }() // ends with Close
+	t.Cleanup(func() { _ = server.Close() })
+	agent := startHTTPSCheck(s, h, port, fileOn(s, h, "store.pem", oldCA))
+	s.Await(tenMore(served))
+
+	newCA, newPEM := newCertificate(s)
+	fileOn(s, h, "store.pem", oldCA+newCA)
+	install(newPEM)
+	s.Await(tenMore(served))
 	s.Empty(scene.Logged(agent, becameUnfit))
 }

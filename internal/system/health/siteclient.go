@@ -18,6 +18,7 @@ import (
 type siteClient struct {
 	check    config.Check
 	dial     Dial
+	trusted  authorities
 	byHeader atomic.Bool // a handshake has succeeded with the Host header as its name
 }
 
@@ -91,20 +92,44 @@ func (c *siteClient) getAs(req *http.Request, names ...string) (*http.Response, 
 }
 
 // dialTLS connects with the first of the names whose handshake succeeds, or else returns the last error.
-func (c *siteClient) dialTLS(ctx context.Context, address string, names []string) (_ *tls.Conn, failed error) {
+func (c *siteClient) dialTLS(ctx context.Context, address string, names []string) (conn *tls.Conn, err error) {
+	host, _, _ := net.SplitHostPort(address) // net/http has made it
 	for _, name := range names {
-		conn, err := c.dial(ctx, "tcp", address)
-		if err != nil {
-			return nil, err
-		}
-		secure := tls.Client(conn, &tls.Config{ServerName: name, InsecureSkipVerify: c.check.TLSSkipVerify})
-		failed = secure.HandshakeContext(ctx)
-		if failed == nil {
-			host, _, _ := net.SplitHostPort(address) // it was dialed, so it is valid
+		conn, err = c.dialTrusted(ctx, address, name)
+		if err == nil {
 			c.byHeader.Store(name != host)
-			return secure, nil
+			break
 		}
-		_ = conn.Close()
+		if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" { // no name was sent
+			break
+		}
 	}
-	return nil, failed
+	return conn, err
+}
+
+// dialTrusted connects with one TLS name. If the certificate is from an unknown CA, it looks whether the host trusts that CA by now.
+func (c *siteClient) dialTrusted(ctx context.Context, address, name string) (*tls.Conn, error) {
+	known := c.trusted.current()
+	conn, err := c.handshake(ctx, address, name, known)
+	if !errors.As(err, new(x509.UnknownAuthorityError)) {
+		return conn, err
+	}
+	if fresh := c.trusted.refresh(); fresh != known {
+		return c.handshake(ctx, address, name, fresh)
+	}
+	return nil, err
+}
+
+// handshake opens a TLS connection.
+func (c *siteClient) handshake(ctx context.Context, address, name string, roots *x509.CertPool) (*tls.Conn, error) {
+	conn, err := c.dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	secure := tls.Client(conn, &tls.Config{ServerName: name, RootCAs: roots, InsecureSkipVerify: c.check.TLSSkipVerify})
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
 }
