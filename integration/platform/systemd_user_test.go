@@ -22,7 +22,12 @@ func TestUserUnderTheUnit(t *testing.T) {
 	reloadWith := func(user string) {
 		b.Configure(s.HCL(scene.Config{VIP: `require = ["notes", "runs"]`}) + fmt.Sprintf(`
 check "notes" {
-  command = ["sh", "-c", "echo $(id -un) $(id -Gn) $HOME $(pwd -P) $CONSUL_HTTP_TOKEN $VAULT_TOKEN $OWN >>/run/seen"]
+  command = ["sh", "-c", "echo >/dev/stdout && echo $(id -un) $(id -Gn) $HOME $(pwd -P) $CONSUL_HTTP_TOKEN $VAULT_TOKEN $OWN >>/run/seen"]
+  user    = %[1]q
+}
+hook "notes" {
+  on      = ["unfit"]
+  command = ["sh", "-c", "echo >/dev/stderr && echo hook >>/run/seen"]
   user    = %[1]q
 }
 check "runs" {
@@ -49,6 +54,6 @@ check "runs" {
 	reloadWith("from-ldap")
 	s.Await(refused("LDAP write the numbers"))
 	reloadWith("54321:adm")
-	s.Await(r.prints(b, "LC_ALL=C sort -u /run/seen", "^54321 adm / / kept\nweb web /srv/web / kept\n$"))
+	s.Await(r.prints(b, "LC_ALL=C sort -u /run/seen", "^54321 adm / / kept\nhook\nweb web /srv/web / kept\n$"))
 	s.Owns(h)
 }

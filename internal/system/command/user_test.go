@@ -48,6 +48,14 @@ func TestRunAs(t *testing.T) {
 	}
 }
 
+func TestAnotherUserOpensItsOutputByName(t *testing.T) {
+	needsOtherUsers(t)
+	const script = "echo out >/dev/stdout; echo error >>/dev/stderr; echo both ways 1<>/dev/stdout"
+	r := command.Run(t.Context(), command.Spec{User: "daemon", Args: []string{"sh", "-ec", script}})
+	assert.NoError(t, r.Err)
+	assert.Equal(t, "out\nerror\nboth ways", r.Output)
+}
+
 func TestUnknownUserRunsNothing(t *testing.T) {
 	needsOtherUsers(t)
 	for name, want := range map[string]string{
