@@ -143,3 +143,37 @@ func TestHookVariableInAnArgument(t *testing.T) {
 		require.Contains(t, cfg.Warnings[0].Detail, element, command)
 	}
 }
+
+func TestHookThatNeverGetsStandby(t *testing.T) {
+	const (
+		bound   = "vip \"10.77.0.100\" {}\n"
+		unbound = "vip \"10.77.0.101\" { bind = false }\n"
+		pool    = "pool \"p\" {\naddresses = [\"10.77.0.200-10.77.0.209\"]\nservices = [\"web\"]\n}\n"
+	)
+	group := func(vips string) string { return "group \"g\" {\n" + vips + "}\n" }
+	for name, test := range map[string]struct {
+		blocks, key string
+		warns       bool
+	}{
+		"a bound address":           {bound, "", false},
+		"a bound one among others":  {bound + unbound + pool, "", false},
+		"a group":                   {group(bound), `groups = ["g"]`, false},
+		"only bind = false":         {unbound, "", true},
+		"only a pool":               {pool, "", true},
+		"it names an unbound one":   {bound + unbound, `vips = ["10.77.0.101"]`, true},
+		"it names one of a pool":    {bound + pool, `vips = ["10.77.0.200"]`, true},
+		"it names an unbound group": {bound + group(unbound), `groups = ["g"]`, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			hook := "hook \"a\" {\non = [\"standby\", \"released\"]\ncommand = [\"a\"]\n" + test.key + "\n}\n"
+			cfg, err := config.Parse("test.hcl", []byte(hook+test.blocks))
+			require.NoError(t, err)
+			if !test.warns {
+				require.Empty(t, cfg.Warnings)
+				return
+			}
+			require.Len(t, cfg.Warnings, 1)
+			require.Contains(t, cfg.Warnings[0].String(), `test.hcl:2:6: Warning: Needless event. The hook never runs on "standby"`)
+		})
+	}
+}

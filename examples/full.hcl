@@ -146,6 +146,7 @@ check "traefik" {
 # their environment and what happens when one fails or hangs.
 hook "notify" {
   # When to run it:
+  #   "standby"      the agent has started, and this host has none of its addresses
   #   "acquired"     this host serves the address
   #   "rebound"      it had to bind the address again, so routes with that source are gone
   #   "pre_release"  it is about to give the address away on purpose; that waits for

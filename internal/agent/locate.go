@@ -114,7 +114,7 @@ func (l locator) outside(v config.VIP) bool {
 
 // checkIdle returns an error if a plan leaves this host only addresses without an interface, and that is probably a
 // mistake. sites are those of the new and the changed addresses.
-func (l locator) checkIdle(p plan, sites map[netip.Addr]site, starting bool) error {
+func (l locator) checkIdle(p plan, sites map[netip.Addr]site) error {
 	placed := func(v config.VIP) bool {
 		s, planned := sites[v.Addr()]
 		if !planned {
@@ -122,7 +122,7 @@ func (l locator) checkIdle(p plan, sites map[netip.Addr]site, starting bool) err
 		}
 		return s.here()
 	}
-	if slices.ContainsFunc(p.cfg.VIPs, placed) || starting && len(p.cfg.Pools) > 0 {
+	if slices.ContainsFunc(p.cfg.VIPs, placed) || p.starting && len(p.cfg.Pools) > 0 {
 		return nil
 	}
 	lost := slices.IndexFunc(l.cfg.VIPs, func(v config.VIP) bool { return v.Service == "" && placed(v) })
@@ -131,7 +131,7 @@ func (l locator) checkIdle(p plan, sites map[netip.Addr]site, starting bool) err
 		case err == nil, v.Service != "":
 		case lost >= 0:
 			return fmt.Errorf("without %s, this host could serve no address; if that is intended, stop its agent: vip %s: %w", l.cfg.VIPs[lost].Addr(), v.Addr(), err)
-		case starting && (!l.mayIdle || !l.outside(v)):
+		case p.starting && (!l.mayIdle || !l.outside(v)):
 			return fmt.Errorf("vip %s: %w", v.Addr(), err)
 		}
 	}

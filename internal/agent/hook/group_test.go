@@ -191,3 +191,17 @@ func TestGroupOfThePreviousProcess(t *testing.T) {
 		assert.Empty(t, r.each(config.HookReleased, vip2), "the group has left already")
 	})
 }
+
+func TestStandbyOfAGroup(t *testing.T) {
+	on := []config.HookEvent{config.HookStandby, config.HookAcquired}
+	ofGroup := config.Hook{Name: "web", On: on, Command: []string{"web"}, Timeout: time.Second, Groups: []string{"web"}}
+	standby := func(addr netip.Addr) Event { return Event{Kind: config.HookStandby, Address: addr} }
+	grouped(t, []config.Hook{ofGroup}, func(r *run) {
+		r.StandBy([]Event{standby(vip), standby(vip2)})
+		assert.Equal(t, []string{"standby" + bothAddrs, "acquired" + bothAddrs}, r.each(config.HookAcquired, vip, vip2))
+	})
+	grouped(t, []config.Hook{ofGroup}, func(r *run) {
+		r.StandBy([]Event{standby(vip2)}) // the other address has no interface
+		assert.Equal(t, []string{"standby web fd77::100"}, r.log())
+	})
+}

@@ -1,0 +1,60 @@
+package agent
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+)
+
+const standbyHook = `hook "stop" {
+	on = ["standby"]
+	command = ["stop"]
+}
+`
+
+func TestStandby(t *testing.T) {
+	const (
+		first  = "standby 10.0.0.1 eth0: started"
+		second = "standby 10.0.0.2 eth0: started"
+		pool   = "pool \"p\" {\naddresses = [\"10.0.0.200-10.0.0.209\"]\nservices = [\"web\"]\n}\n"
+	)
+	leftOver := func(prefix string) func(*fakeHost) {
+		return func(h *fakeHost) {
+			h.leftovers = map[Place]Leftover{{7, netip.MustParsePrefix(prefix)}: {leftAddress{host: h, name: prefix}, 5 * time.Second}}
+		}
+	}
+	for name, test := range map[string]struct {
+		head, other string
+		prepare     func(*fakeHost)
+		want        []string
+	}{
+		"a host without addresses":   {other: "10.0.0.2", want: []string{first, second}},
+		"one has bind = false":       {other: "10.0.0.2 bind = false", want: []string{first}},
+		"one has no interface":       {other: "10.9.0.2", want: []string{first}},
+		"one is left over":           {other: "10.0.0.2", prepare: leftOver("10.0.0.2/32")},
+		"with another prefix length": {other: "10.0.0.2", prepare: leftOver("10.0.0.2/25")},
+		"one of a pool is left over": {head: pool, other: "10.0.0.2", prepare: leftOver("10.0.0.200/32")},
+		"keepalived has one":         {other: "10.0.0.2", prepare: func(h *fakeHost) { h.setForeign(netip.MustParseAddr("10.0.0.2")) }},
+		"a second agent has its own": {other: "10.0.0.2", prepare: leftOver("10.0.0.3/32"), want: []string{first, second}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runFakeHost(t, fixture.Config(t, standbyHook+test.head, "10.0.0.1", test.other), test.prepare, func(h *fakeHost) {
+				assert.Equal(t, test.want, h.hooks.Texts())
+			})
+		})
+	}
+}
+
+func TestNoStandbyAtAReload(t *testing.T) {
+	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
+		h.reload <- fixture.Config(t, standbyHook, "10.0.0.1", "10.0.0.2")
+		synctest.Wait()
+		assert.Len(t, h.agent.slots, 2)
+		assert.Empty(t, h.hooks.Texts())
+	})
+}
