@@ -2,15 +2,68 @@ package services
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
+
+// routeHook is the hook of docs/guides/groups.md for an address.
+func routeHook(t *testing.T, vip netip.Addr) string {
+	_, recipe, _ := strings.Cut(scene.ReadFile(t, "../../docs/guides/groups.md"), "## Routes")
+	_, recipe, _ = strings.Cut(recipe, "```hcl\n")
+	recipe, _, _ = strings.Cut(recipe, "```")
+	return strings.NewReplacer("10.77.0.100", vip.String(), `hook "route"`, fmt.Sprintf(`hook "route-%s"`, vip)).Replace(recipe)
+}
+
+// routedFrom is met while a host reaches the network of that hook from an address.
+func routedFrom(s *scene.Scene, h *lab.Host, vip netip.Addr) scene.Condition {
+	return scene.Expect("a route from "+vip.String(), func() error {
+		route, err := h.Run(s.T.Context(), lab.Command{Args: []string{"ip", "route", "get", "198.51.100.1"}})
+		if err == nil && !strings.Contains(string(route), "src "+vip.String()+" ") {
+			err = fmt.Errorf("%q", route)
+		}
+		return err
+	})
+}
+
+// TestRouteOfTwoAddresses has two addresses that need the same route. After a crash their hooks run again, and find it in place.
+func TestRouteOfTwoAddresses(t *testing.T) {
+	t.Parallel()
+	scene.Tries(t, routeOfTwoAddresses)
+}
+
+func routeOfTwoAddresses(t *testing.T) {
+	vips := []netip.Addr{scene.IPv4.Next(), scene.IPv4.Next()}
+	s := scene.NewWith(t, scene.OwnLab(t, lab.ClusterConfig{ConsulNetwork: true}), 50*time.Millisecond, vips...)
+	h := s.Servers[0]
+	hcl := s.Head(scene.Config{})
+	for _, vip := range vips {
+		hcl += scene.Block(vip, "") + routeHook(t, vip)
+	}
+	file := s.Configure(h, hcl)
+	start := func() *lab.Process { return s.StartFrom(h, file, scene.Restartable) }
+	p := start()
+	s.Await(scene.Logs(p, "a hook has run", 2))
+	for _, vip := range vips { // the next process adopts an address only if its record shows a finished takeover
+		s.CLI.Succeed(h, "move", vip.String(), "-to="+h.Name)
+	}
+	p = s.Replace(p, syscall.SIGKILL, start)
+	s.Await(scene.Logs(p, "a hook has run", 2))
+
+	for i, vip := range vips {
+		s.CLI.Succeed(h, "release", "-hold", vip.String())
+		s.Holds(routedFrom(s, h, vips[1-i]))
+		s.CLI.Succeed(h, "unpin", vip.String())
+		s.Await(routedFrom(s, h, vip))
+	}
+}
 
 // TestRouteComesBack follows the recipe for routes in docs/guides/groups.md. Linux drops the route each time that the
 // test removes the interface's addresses, as a network manager would. The host's own address returns only after the hook.
@@ -22,9 +75,6 @@ func TestRouteComesBack(t *testing.T) {
 func routeComesBack(t *testing.T) {
 	s := scene.NewIn(t, scene.OwnLab(t, lab.ClusterConfig{ConsulNetwork: true}))
 	h := s.Servers[0]
-	_, recipe, _ := strings.Cut(scene.ReadFile(t, "../../docs/guides/groups.md"), "## Routes")
-	_, recipe, _ = strings.Cut(recipe, "```hcl\n")
-	recipe, _, _ = strings.Cut(recipe, "```")
 
 	diary := func(hook string) string { return filepath.Join(h.Dir, s.Name+"."+hook) }
 	noting := func(hook, lines string) string {
@@ -39,13 +89,7 @@ func routeComesBack(t *testing.T) {
 			return nil
 		})
 	}
-	routed := scene.Expect("a route from "+s.VIP.String(), func() error {
-		route, err := h.Run(t.Context(), lab.Command{Args: []string{"ip", "route", "get", "198.51.100.1"}})
-		if err == nil && !strings.Contains(string(route), "src "+s.VIP.String()+" ") {
-			err = fmt.Errorf("%q", route)
-		}
-		return err
-	})
+	routed := routedFrom(s, h, s.VIP)
 	reconfigure := func() {
 		t.Helper()
 		own := fmt.Sprintf("%s/%d dev eth0", h.Addr, lab.Subnet.Bits())
@@ -56,7 +100,7 @@ func routeComesBack(t *testing.T) {
 	}
 
 	hcl := s.Head(scene.Config{}) +
-		scene.GroupBlock("web", "", s.VIP) + strings.ReplaceAll(recipe, "10.77.0.100", s.VIP.String()) +
+		scene.GroupBlock("web", "", s.VIP) + routeHook(t, s.VIP) +
 		noting("others", `on = ["acquired", "pre_release", "released", "lost", "conflict"]`)
 	file := s.Configure(h, hcl)
 	start := func() *lab.Process { return s.StartFrom(h, file, scene.Restartable) }
