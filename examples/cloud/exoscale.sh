@@ -1,8 +1,8 @@
 #!/bin/sh
 # A hook for consul-vip: attaches an Elastic IP of Exoscale to this instance when the agent
 # acquires the address's lock, detaches it from every other instance, and detaches it from this
-# one when the lock is gone. README.md says how to install it and what its messages mean. It
-# needs curl and jq.
+# one when the agent gives the lock up. README.md says how to install it and what its messages
+# mean. It needs curl and jq.
 #
 # Settings, from the environment, all optional:
 #   EXOSCALE_API_KEY, EXOSCALE_API_SECRET  the API key and its secret

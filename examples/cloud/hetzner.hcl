@@ -8,7 +8,8 @@ vip "203.0.113.10" {
 }
 
 hook "hetzner" {
-  on      = ["acquired", "released", "lost", "conflict"]
+  # Not on "lost": a host that has lost Consul may be the only one that still serves.
+  on      = ["acquired", "released", "conflict"]
   command = ["/etc/consul-vip/hetzner.sh"]
 
   # The script gives up after 25 s, with a message. Then the agent runs it again.

@@ -1,7 +1,7 @@
 #!/bin/sh
 # A hook for consul-vip: assigns a Floating IP of Hetzner Cloud to this server when the agent
-# acquires the address's lock, and unassigns it when the lock is gone. README.md says how to
-# install it and what its messages mean. It needs curl and jq.
+# acquires the address's lock, and unassigns it when the agent gives the lock up. README.md says
+# how to install it and what its messages mean. It needs curl and jq.
 #
 # Settings, from the environment, all optional:
 #   HCLOUD_TOKEN           the API token, with permission to read and write

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 	"github.com/consul-vip/consul-vip/internal/testkit/cloudapi"
@@ -68,7 +70,7 @@ func exoscaleCloud(vip string) cloud {
 // hookGate is a file for whose removal the hooks of a host wait.
 func hookGate(s *scene.Scene, h *lab.Host) string { return filepath.Join(h.Dir, s.Name+".gate") }
 
-// hookOf is a configuration whose hook attaches the address to a host's machine. Its timeout is that of the examples.
+// hookOf is a configuration whose hook attaches the address to a host's machine. Its events and its timeout are those of the example.
 func hookOf(s *scene.Scene, c cloud, url string, h *lab.Host) string {
 	s.T.Helper()
 	root, err := lab.ModuleRoot()
@@ -76,13 +78,17 @@ func hookOf(s *scene.Scene, c cloud, url string, h *lab.Host) string {
 	command := append([]string{"/usr/bin/env"}, c.env(url, c.machines[h.Name])...)
 	command = append(command, "/bin/sh", "-c", "while [ -e $0 ]; do sleep 0.2; done; exec $1",
 		hookGate(s, h), filepath.Join(root, "examples", "cloud", c.script))
+	example, err := config.Load(nil, filepath.Join(root, "examples", "cloud", strings.TrimSuffix(c.script, ".sh")+".hcl"))
+	s.NoError(err)
+	events, err := json.Marshal(example.Hooks[0].On)
+	s.NoError(err)
 	return s.Head(scene.Config{}) + scene.Block(s.VIP, "bind = false") + fmt.Sprintf(`
 hook "cloud" {
-  on      = ["acquired", "released", "lost", "conflict"]
+  on      = %s
   command = ["%s"]
-  timeout = "30s"
+  timeout = "%s"
 }
-`, strings.Join(command, `", "`))
+`, events, strings.Join(command, `", "`), example.Hooks[0].Timeout)
 }
 
 // attachedTo is met when the provider sends the address to these machines.
@@ -149,11 +155,11 @@ func TestCloudAddress(t *testing.T) {
 			s.Await(scene.Logs(p2, "a hook has run", 1))
 			s.Await(c.attachedTo(h2))
 
-			// The loss of the lock detaches the address before the process ends.
+			// After the loss of its lock, a host keeps the address until another one takes it.
 			s.Stop(p1)
 			s.Faults.DestroySession()
 			s.Exits(p2, 4, scene.Soon)
-			s.Holds(c.attachedTo())
+			s.Holds(c.attachedTo(h2))
 			s.Empty(s.Wire.Owned(s.VIP), "nobody answers for the address on the wire")
 			s.Empty(s.Wire.Announced(s.VIP))
 			_, err = h1.Run(t.Context(), lab.Command{Args: []string{s.ConsulVIP, "probe", "-config=" + filepath.Join(h1.Dir, s.Name+".hcl")}})
