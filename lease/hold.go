@@ -206,8 +206,12 @@ func (h *holdLoop) write(v observed, lock *Lock) {
 		h.transferAtStop(v)
 	case leaving:
 		h.transferPending(v, lock)
-	case !r.committed || (h.mayPrune && r.namesTooMany()) || lock.Owner != r.current.Owner || lock.Keep != (r.current.Keep != ""):
+	case !r.committed || (h.mayPrune && r.namesTooMany()) || lock.Owner != r.current.Owner || lock.Keep != (r.current.Keep != ""),
+		served && lock.Attaching != r.current.Attaching:
 		record, written := r.updated(lock.Owner), h.key.written
+		if served { // before that, the caller may not know yet that the previous process has attached the address
+			record.Attaching = lock.Attaching
+		}
 		record.Keep = lock.keepValue(record.Keep)
 		h.start(held.run, func(ctx context.Context) writeResult { return h.key.rewrite(ctx, record, written, h.failures) })
 	}

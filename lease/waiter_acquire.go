@@ -19,6 +19,7 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, lock *Lock)
 	}, previous.PreviousOwners())
 	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), lock.Unbound
 	record.Service = lock.Service
+	record.Attaching = lock.Attaching
 	vacant := previous.Stopped() && previous.At != nil && time.Since(*previous.At) > vacantAfter
 	if previous.State == kv.RecordContested && previous.Contested.Backoff() > 0 && lock.AwaitStranger != nil {
 		vacant = true // the stranger may just have left it to another machine

@@ -39,11 +39,12 @@ type diary struct {
 	last    map[string]config.HookEvent // by address: the last event of an ownership
 	fitness map[string]config.HookEvent // by address: the last event of its fitness
 	earlier map[string]earlierEvent     // by address
+	failed  map[string]int              // by address: the runs in a row that have not attached it
 }
 
 func newDiary(p *process, seed uint64) *diary {
 	return &diary{
-		p: p, rand: rand.New(rand.NewPCG(seed, 9)), earlier: map[string]earlierEvent{},
+		p: p, rand: rand.New(rand.NewPCG(seed, 9)), earlier: map[string]earlierEvent{}, failed: map[string]int{},
 		running: map[string]bool{}, last: map[string]config.HookEvent{}, fitness: map[string]config.HookEvent{},
 	}
 }
@@ -63,13 +64,18 @@ func (d *diary) run(ctx context.Context, args, env []string) command.Result {
 	}
 	d.judgeProgram(args, told["ADDRESS"])
 	takes, fails := d.begin(told)
-	defer d.end(told["ADDRESS"])
 	select {
 	case <-time.After(takes):
-		return command.Result{Err: fails}
 	case <-ctx.Done():
-		return command.Result{Err: context.Cause(ctx)}
+		fails = context.Cause(ctx)
 	}
+	d.end(told, fails)
+	return command.Result{Err: fails}
+}
+
+// attaches reports whether a hook runs to attach an address with bind = false.
+func attaches(told map[string]string) bool {
+	return told["EVENT"] == string(config.HookAcquired) && told["INTERFACE"] == ""
 }
 
 // judgeProgram checks that the program is the one that is configured. An address that is not
@@ -148,11 +154,22 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 	if d.rand.IntN(4) == 0 {
 		fails = errHook
 	}
+	if attaches(told) && d.failed[addr] >= 2 { // a third failure would move the address, and the judges know of no fault
+		return 0, nil
+	}
 	return takes, fails
 }
 
-func (d *diary) end(addr string) {
+func (d *diary) end(told map[string]string, result error) {
+	addr := told["ADDRESS"]
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running[addr] = false
+	switch {
+	case !attaches(told):
+	case result == nil:
+		d.failed[addr] = 0
+	default:
+		d.failed[addr]++
+	}
 }

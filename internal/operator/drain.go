@@ -57,6 +57,7 @@ func (o *Operator) Drain(ctx context.Context, node string) (Drained, error) {
 		case !s.Drained(node) && !s.Filtered:
 			return Drained{}, fmt.Errorf("draining %s: %w: it is not drained", node, errOverruled)
 		}
+		allowForHooks(ctx, s, d.unmoved())
 	}
 	return d.unfinished(s, err, context.Cause(ctx))
 }
@@ -81,6 +82,9 @@ func (d *drain) done(s *kv.State) bool {
 		}
 		waited := d.lost[vip]
 		d.lost[vip] = leaving(s, vip, d.node)
+		if moved := s.Locks[vip].Record.Moved; s.Attaching(vip) && moved != nil && moved.From == d.node {
+			d.held[vip] = true // it may have left before this command, as when an operator repeats a drain that has failed
+		}
 		switch {
 		case d.lost[vip], d.held[vip] && !stable(s, vip, d.node):
 			done = false
@@ -90,6 +94,16 @@ func (d *drain) done(s *kv.State) bool {
 		}
 	}
 	return done
+}
+
+// unmoved returns the addresses that still have to move, in no order.
+func (d *drain) unmoved() (vips []string) {
+	for vip, held := range d.held {
+		if held {
+			vips = append(vips, vip)
+		}
+	}
+	return vips
 }
 
 // leaving reports whether a node may serve an address without its lock, until another member has taken over. It does in

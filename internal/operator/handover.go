@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -23,11 +24,15 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	if err := t.agreed(s); err != nil {
 		return Outcome{}, err
 	}
+	returns := s.HandsBack
+	if to == "" { // only an operator can know that a node's hook has been repaired
+		returns = s.Yields
+	}
 	to, err = t.destination(s, to)
 	if err != nil {
 		return Outcome{}, err
 	}
-	if best, ok := s.BestPlaced(t.vip, to); ok && s.WhyWarning(t.vip, to) != "" && s.Yields(t.vip, to, best.Node) {
+	if best, ok := s.BestPlaced(t.vip, to); ok && s.WhyWarning(t.vip, to) != "" && returns(t.vip, to, best.Node) {
 		return Outcome{}, fmt.Errorf("%s has a warning for %s, and without a pin would hand it to %s at once: %s", to, t.vip, best.Node, s.WhyWarning(t.vip, to))
 	}
 	c, vip := begin(s, t), t.vip
@@ -36,21 +41,41 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 		return c.pending(), err
 	}
 	if s.ServedBy(vip) == to {
-		return c.outcome(s), nil
+		return o.awaitAttached(ctx, s, c, to)
 	}
 	request, err := requestFor(s, vip, to)
 	if err != nil {
 		return Outcome{}, err
 	}
 	var failed error
+	session := s.Locks[vip].Session
 	out, err := o.request(ctx, c, request, func(now *kv.State) bool {
-		failed = whyNotHandedOver(now, vip, to, s.Locks[vip].Session)
+		if _, owner := now.Owner(vip); owner == to {
+			session = "" // if the previous owner is seen again, the address has returned
+		}
+		failed = whyNotHandedOver(now, vip, to, session)
 		return failed != nil || t.arrived(now, to)
 	})
 	if err == nil && failed != nil {
 		return Outcome{}, failed
 	}
 	return out, err
+}
+
+// awaitAttached ends a move to the node that has the address in s already. It waits only if that node's hooks are still at work.
+func (o *Operator) awaitAttached(ctx context.Context, s *kv.State, c command, to string) (Outcome, error) {
+	settled := func(s *kv.State) bool { return !slices.ContainsFunc(c.servedBy(s, to), s.Attaching) }
+	if !settled(s) {
+		var err error
+		s, err = o.await(ctx, c.vip, settled)
+		if err != nil {
+			return c.pending(), err
+		}
+	}
+	if s.ServedBy(c.vip) != to {
+		return Outcome{}, fmt.Errorf("%s did not stay on %s: %s", c.vip, to, s.Situation(c.vip))
+	}
+	return c.outcome(s), nil
 }
 
 // prepareHandOver deletes the pins of a target, and returns a State in which a node serves its address.

@@ -111,7 +111,7 @@ func stable(s *kv.State, vip, without string) bool {
 	case kv.StatusForeign:
 		return true
 	case kv.StatusHeld:
-		return s.ServedBy(vip) != ""
+		return s.ServedBy(vip) != "" && !s.Attaching(vip)
 	}
 	_, ok := s.Successor(vip, without)
 	return !ok && !s.Filtered

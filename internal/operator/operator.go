@@ -216,8 +216,10 @@ func (o *Operator) await(ctx context.Context, vip string, done func(*kv.State) b
 	for s, err := range o.states(ctx) {
 		failed = err
 		if err != nil {
+			allowForHooks(ctx, nil, nil)
 			continue
 		}
+		allowForHooks(ctx, s, s.Together(vip))
 		last = s
 		if done(s) {
 			return s, nil

@@ -94,9 +94,9 @@ func unavailable(s *kv.State, vip string) bool {
 		(status == kv.StatusFree && s.Locks[vip].Record.State == kv.RecordContested)
 }
 
-// arrived reports whether a node serves the address, and as much of its group as it can.
+// arrived reports whether a node serves the address, and as much of its group as it can. With bind = false, its hooks must have attached them.
 func (t target) arrived(s *kv.State, node string) bool {
-	return !slices.ContainsFunc(t.all, func(vip string) bool {
+	return !slices.ContainsFunc(t.servedBy(s, node), s.Attaching) && !slices.ContainsFunc(t.all, func(vip string) bool {
 		_, contends := s.Members[node].VIPs[vip]
 		return s.ServedBy(vip) != node && (vip == t.vip || (contends && !unavailable(s, vip)))
 	})

@@ -29,6 +29,7 @@ const (
 	OtherProgram Kind = "other-program" // another program has bound the address to Interface
 	Stranger     Kind = "stranger"      // the machine with MAC answers for the address, and blocks the takeover
 	BacksOff     Kind = "backs-off"     // an attempt at the address has failed, and the host will try again
+	Unattached   Kind = "unattached"    // the hook that attaches the address has failed too often
 )
 
 // Wrap gives err the meaning m, and keeps its text. err must not be nil.
@@ -49,6 +50,11 @@ func (s *State) IneligibleMeans(name, node string) Meaning {
 // UnfitMeans returns the meaning of [State.WhyUnfit].
 func (s *State) UnfitMeans(name, node string) Meaning {
 	return s.Members[node].Meanings[s.WhyUnfit(name, node)]
+}
+
+// WarningMeans returns the meaning of [State.WhyWarning].
+func (s *State) WarningMeans(name, node string) Meaning {
+	return s.Members[node].Meanings[s.WhyWarning(name, node)]
 }
 
 // FailingMeans returns the meaning of [State.WhyFailing].

@@ -88,6 +88,8 @@ type Record struct {
 	// Unbound says that the owner did not bind the address, so it cannot tell whether a kernel
 	// still has it, for example from before a change of the configuration.
 	Unbound bool `json:"unbound,omitempty"`
+	// Attaching, in a RecordHeld, says that a hook has to attach the address to the owner, and has not succeeded yet.
+	Attaching bool `json:"attaching,omitempty"`
 	// Service is the service for which the lock is held, or was held last; empty: none.
 	Service string `json:"service,omitempty"`
 	// GivenBack is when a node found that Service had left it, and so that the free lock is no longer reserved. It says

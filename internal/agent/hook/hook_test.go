@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -301,6 +302,27 @@ func TestInsistRetriesOnlyFailedHooks(t *testing.T) {
 		r.Post(Event{Kind: config.HookAcquired, Address: vip, Insist: true})
 		time.Sleep(time.Hour)
 		assert.Equal(t, []string{"a acquired 0 10.77.0.100", "b acquired 0 10.77.0.100", "b acquired 0 10.77.0.100", "b acquired 0 10.77.0.100"}, r.log())
+	})
+}
+
+// The later hooks of an Insist event neither delay its report nor spoil it.
+func TestInsistReportsTheFirstHook(t *testing.T) {
+	bubble(t, hooks(5*time.Second, "attach", "chat"), func(r *run) {
+		r.program = func(ctx context.Context, s command.Spec) command.Result {
+			if s.Args[0] == "chat" {
+				<-ctx.Done()
+			}
+			return command.Result{Err: context.Cause(ctx)}
+		}
+		var reports atomic.Int32
+		r.Post(Event{Kind: config.HookAcquired, Address: vip, Insist: true, Report: func(err error) {
+			assert.NoError(t, err)
+			reports.Add(1)
+		}})
+		synctest.Wait()
+		assert.EqualValues(t, 1, reports.Load())
+		synctest.Sleep(time.Minute)
+		assert.Greater(t, r.Runs()["chat"].Failed, uint64(1), "it is retried all the same")
 	})
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -32,7 +31,9 @@ func TestLoggerShowsTheCurrentState(t *testing.T) {
 			var out bytes.Buffer
 			f := newFakeVIP(nil)
 			log := hclog.New(&hclog.LoggerOptions{Output: &out, JSONFormat: format == "JSON", DisableTime: true})
-			v := New(*f.vip.Config(), f.vip.Link(), nil, Env{Waits: newWaits(), locks: f, hooks: &f.hooks, log: log, transitions: new(status.History)})
+			env := f.vip.env
+			env.log = log
+			v := New(*f.vip.Config(), f.vip.Link(), nil, env)
 			early := v.log
 			v.state.enter(stateStandby, "started")
 			early.Info("early")

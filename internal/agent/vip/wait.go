@@ -29,7 +29,7 @@ const (
 	waitConfirmation wait = "Consul has not confirmed the lock"
 	waitKernel       wait = "the kernel has not bound the address"
 	waitAnnouncement wait = "max_arp_rate delays the first announcement"
-	waitHooks        wait = "the acquired hooks have not succeeded"
+	waitHooks        wait = "the first acquired hook has not succeeded"
 )
 
 // The waits of a standby.

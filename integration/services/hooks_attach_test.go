@@ -1,0 +1,84 @@
+package services
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
+)
+
+// attachScript is the program of the hook that attaches the address on a host. A test replaces it by setAttach.
+func attachScript(s *scene.Scene, h *lab.Host) string { return filepath.Join(h.Dir, s.Name+".attach") }
+
+func setAttach(s *scene.Scene, h *lab.Host, script string) {
+	s.T.Helper()
+	s.NoError(os.WriteFile(attachScript(s, h)+".new", []byte(script), 0o600))
+	s.NoError(os.Rename(attachScript(s, h)+".new", attachScript(s, h)))
+}
+
+// startUnbound starts an agent with bind = false, whose second hook always fails.
+func startUnbound(s *scene.Scene, h *lab.Host, attach string) {
+	s.T.Helper()
+	setAttach(s, h, attach)
+	s.StartFrom(h, s.Configure(h, s.Head(scene.Config{})+scene.Block(s.VIP, "bind = false")+fmt.Sprintf(`
+hook "attach" {
+  on      = ["acquired"]
+  command = ["sh", %q]
+  timeout = "1m"
+}
+hook "chat" {
+  on      = ["acquired"]
+  command = ["false"]
+}
+`, attachScript(s, h))))
+	s.Await(s.Store.MemberOn(h))
+}
+
+// TestHookThatCannotAttach has a host whose provider refuses it.
+func TestHookThatCannotAttach(t *testing.T) {
+	t.Parallel()
+	s := scene.New(t)
+	h1, h2, vip := s.Servers[0], s.Servers[1], s.VIP.String()
+	startUnbound(s, h1, "true")
+	s.CLI.Succeed(h1, "move", vip, "-to=h1")
+	s.CLI.Succeed(h1, "status")
+	startUnbound(s, h2, "exit 7")
+
+	s.Contains(s.CLI.Fail(h1, "move", vip, "-to=h2").Stderr, "h2 has a warning: hook attach: exit status 7")
+	s.CLI.Succeed(h1, "move", vip, "-to=h1")
+	s.CLI.Succeed(h1, "status")
+
+	s.Contains(s.CLI.Fail(h1, "drain", "-node=h1", "-timeout=2s").Stderr, "not done yet")
+	s.Await(s.CLI.NoteSays(h1, "failing on h2: hook attach: exit status 7"))
+	s.Contains(s.CLI.Fail(h1, "status").Stderr, "hook attach: exit status 7")
+
+	setAttach(s, h2, "true")
+	s.CLI.Succeed(h1, "drain", "-node=h1", "-timeout=1m")
+	s.Await(scene.Expect("status to succeed", func() error {
+		if r := s.CLI.Run(h1, "status"); r.Code != 0 {
+			return errors.New(r.Stderr)
+		}
+		return nil
+	}))
+}
+
+// TestSlowHookThatAttaches has a hook that takes longer than the commands' default timeout.
+func TestSlowHookThatAttaches(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"move", "drain"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			s := scene.New(t)
+			h1, h2 := s.Servers[0], s.Servers[1]
+			startUnbound(s, h1, "true")
+			s.CLI.Succeed(h1, "move", s.VIP.String(), "-to=h1")
+			startUnbound(s, h2, "sleep 25; touch $0.done")
+			s.CLI.Succeed(h1, command, map[string]string{"move": s.VIP.String(), "drain": "-node=h1"}[command])
+			s.FileExists(attachScript(s, h2) + ".done")
+		})
+	}
+}

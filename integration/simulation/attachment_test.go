@@ -1,0 +1,145 @@
+package simulation
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+// provider is the service without which a host's hook cannot attach the first address.
+const provider = "provider"
+
+// onUnboundSites runs a test with three hosts and bind = false, for one address and for a group of two. The first host is
+// preferred. The diary runs after the hook that attaches the address, and fails or hangs at random.
+func onUnboundSites(t *testing.T, test func(*testing.T, script)) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(1 + int(seed))
+		for i := range cfg.VIPs {
+			v := &cfg.VIPs[i]
+			v.Unbound = true
+			v.Interface = ""
+			v.HostCheck.Misses = 0
+			if len(cfg.VIPs) > 1 {
+				v.Group = "web"
+			}
+		}
+		cfg.Hooks = slices.Concat([]config.Hook{{
+			Name: "attach", On: []config.HookEvent{config.HookAcquired}, Command: []string{probeProgram, provider},
+			Timeout: config.DefaultHookTimeout, VIPs: []netip.Addr{cfg.VIPs[0].Addr()},
+		}}, hooks)
+		s := newScript(t, seed, cfg, 3)
+		s.preemptFor(s.hosts[0])
+		test(t, s)
+	})
+}
+
+// holder returns the node that holds the first address's lock.
+func (s script) holder() string {
+	_, node := s.readKeys().Owner(s.addr.String())
+	return node
+}
+
+// attachedTo reports whether a host holds all locks, and has attached the first address.
+func (s script) attachedTo(h *host) bool {
+	keys := s.readKeys()
+	return !keys.Attaching(s.addr.String()) && !slices.ContainsFunc(s.addrs, func(addr netip.Addr) bool { return keys.ServedBy(addr.String()) != h.name })
+}
+
+// holdersDuring returns the nodes that get the first address's lock within a time, in order.
+func (s script) holdersDuring(d time.Duration) []string {
+	nodes := []string{s.holder()}
+	for began := time.Now(); time.Since(began) < d; time.Sleep(500 * ms) { // a host needs 3 s for its three tries
+		nodes = append(nodes, s.holder())
+	}
+	return slices.Compact(nodes)[1:]
+}
+
+// send asks the holder to move the first address to a host.
+func (s script) send(to *host) (withdraw func()) {
+	return s.written(s.keys.Release(s.addr.String()), kv.RequestTo(s.holder(), to.name))
+}
+
+// failAtPreferred lets the address return to the preferred host, which cannot attach it any more, and waits until it works elsewhere.
+func (s script) failAtPreferred() (repair func()) {
+	preferred := s.hosts[0]
+	assert.True(s.t, eventually(time.Minute, func() bool { return s.attachedTo(preferred) }))
+	repair = preferred.killService(provider)
+	defer s.send(s.hosts[1])()
+	assert.True(s.t, eventually(time.Minute, func() bool { return s.readKeys().WhyWarning(s.addr.String(), preferred.name) != "" }), "no warning")
+	assert.True(s.t, eventually(time.Minute, func() bool { return slices.ContainsFunc(s.hosts[1:], s.attachedTo) }), "it stays")
+	return repair
+}
+
+func TestPreemptWaitsForAHostThatCannotAttach(t *testing.T) {
+	onUnboundSites(t, func(t *testing.T, s script) {
+		s.perform(func() {
+			repair := s.failAtPreferred()
+			assert.Empty(t, s.holdersDuring(9*time.Minute))
+			assert.Len(t, s.holdersDuring(3*time.Minute), 2, "there and back")
+			repair()
+			assert.Empty(t, s.holdersDuring(17*time.Minute), "the second warning is twice as long")
+			assert.True(t, eventually(3*time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not return")
+		})
+	})
+}
+
+func TestARepairedHookIsTriedOnRequest(t *testing.T) {
+	onUnboundSites(t, func(t *testing.T, s script) {
+		s.perform(func() {
+			s.failAtPreferred()()
+			defer s.send(s.hosts[0])()
+			assert.True(t, eventually(30*sec, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not move")
+			assert.Empty(t, s.holdersDuring(time.Minute))
+		})
+	})
+}
+
+func TestEachHostTriesOnceWhileTheProviderIsDown(t *testing.T) {
+	onUnboundSites(t, func(t *testing.T, s script) {
+		s.perform(func() {
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }))
+			repair := eachOf(s.hosts, func(h *host) func() { return h.killService(provider) })
+			defer s.send(s.hosts[1])()
+			holders := s.holdersDuring(5 * time.Minute)
+			assert.ElementsMatch(t, []string{s.hosts[0].name, s.hosts[1].name, s.hosts[2].name}, holders)
+			repair()
+			last := s.named(holders[len(holders)-1])
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(last) }), "the last host has not kept trying")
+			time.Sleep(10 * time.Minute) // until the other warnings have ended
+		})
+	})
+}
+
+func TestARestartMovesOnlyAnAddressThatWasNeverAttached(t *testing.T) {
+	onUnboundSites(t, func(t *testing.T, s script) {
+		s.perform(func() {
+			first := s.hosts[0]
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(first) }))
+			repair := first.killService(provider)
+			for _, end := range []func(*cluster, fault) func(){restart, killAndStart} {
+				s.replace(first, end)
+				assert.Empty(t, s.holdersDuring(time.Minute))
+				assert.True(t, s.attachedTo(first))
+				assert.NotEmpty(t, s.readKeys().WhyFailing(s.addr.String()))
+			}
+			repair()
+
+			second := s.hosts[1]
+			repair = second.killService(provider)
+			unpin := s.written(s.keys.Pin(s.addr.String()), second.name)
+			time.Sleep(30 * sec)
+			s.replace(second, restart)
+			time.Sleep(30 * sec)
+			assert.NotEmpty(t, s.readKeys().WhyWarning(s.addr.String(), second.name))
+			repair()
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(second) }))
+			unpin()
+		})
+	})
+}
