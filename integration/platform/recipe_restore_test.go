@@ -47,6 +47,6 @@ func TestRestoreOfTheManual(t *testing.T) {
 	deletesOldTokens()
 	r.Pass(scene.HoldTime + scene.Slack - time.Since(began)) // after which an owner with a refused token has given up
 	r.Await(r.ServesAll(r.allContend()))
-	r.Traffic.GapsBelow(scene.Soon)
+	r.Traffic.GapsBelow(scene.HoldTime / 2)
 	r.Equal(len(r.Servers), strings.Count(r.administers("consul acl token list"), "- consul-vip-h"), "the hosts' tokens")
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // withoutHTTP closes Consul's port for plain HTTP on a host, as most sites with TLS do. The lab itself needs that port.
-var withoutHTTP = fmt.Sprintf("nft 'table ip nohttp { chain out { type filter hook output priority 0; tcp dport %d reject with tcp reset; }; }'", lab.ConsulPort)
+var withoutHTTP = fmt.Sprintf("nft 'table ip nohttp { chain out { type filter hook output priority 0; tcp dport %d tcp flags syn reject with tcp reset; }; }'", lab.ConsulPort)
 
 const withHTTP = "nft delete table ip nohttp"
 
@@ -29,7 +29,7 @@ func (r *recipe) followsStatus(b *scene.System) (export string) {
 	defer r.does(b, withHTTP)
 	out := r.does(b, "! consul-vip status 2>&1")
 	r.NotContains(out, "Consul does not answer")
-	r.NotContains(out, r.hasToken(b, tokenFile))
+	r.NotContains(out, strings.TrimSpace(b.Does("cat", tokenFile)))
 	export = printedExport.FindString(out)
 	r.NotEmpty(export, out)
 	r.Contains(r.does(b, export+"\nconsul-vip status"), "held")
