@@ -1,5 +1,7 @@
 package health
 
+import "time"
+
 // tally applies the thresholds to the results of runs. Set rise and fall before use. It begins unfit.
 type tally struct {
 	rise, fall int // consecutive successes to become fit, and failures to become unfit
@@ -28,3 +30,21 @@ func (t *tally) add(ok bool) {
 
 // known reports whether the check has run often enough to become fit.
 func (t *tally) known() bool { return t.runs >= t.rise }
+
+// failureSeries is a time in which a check fails. It begins with a failed run, and ends with a successful run after which the
+// service is fit.
+type failureSeries struct{ began time.Time }
+
+// add adds a run, and returns [State].FailingSince. fit is the state after that run.
+func (s *failureSeries) add(began time.Time, ok, fit bool) time.Time {
+	switch {
+	case ok && fit:
+		s.began = time.Time{}
+	case !ok && s.began.IsZero():
+		s.began = began
+	}
+	if fit {
+		return time.Time{}
+	}
+	return s.began
+}
