@@ -25,41 +25,33 @@ func retrying(try checker, pause time.Duration) checker {
 // hedging starts a second try beside one that has no result after a delay, and passes if either does. So a single slow request
 // fails no run, and a hang is noticed no later. With the second try it calls postpone, because a site's rate limit counts that request too.
 //
-// Only a service whose previous answer was quick gets a second try. If all answers are slow, a single worker would fall behind.
+// A service that was slow in the previous run gets no second try. A single worker would fall behind, and a proxy on which every
+// other request hangs would always pass.
 func hedging(try checker, delay time.Duration, postpone func()) checker {
-	type answer struct {
-		err  error
-		took time.Duration
-	}
 	var quick bool
 	return func(ctx context.Context) error {
+		began := time.Now()
+		defer func() { quick = time.Since(began) < delay }()
+		if !quick {
+			return try(ctx)
+		}
 		var tries sync.WaitGroup
 		defer tries.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		answers := make(chan answer, 2)
-		ask := func() {
-			began := time.Now()
-			err := try(ctx)
-			answers <- answer{err, time.Since(began)}
-		}
-		var overdue <-chan time.Time
-		if quick {
-			overdue = time.After(delay)
-		}
+		results := make(chan error, 2)
+		ask := func() { results <- try(ctx) }
 		tries.Go(ask)
-		var a answer
 		select {
-		case a = <-answers:
-		case <-overdue:
-			postpone()
-			tries.Go(ask)
-			a = <-answers
-			if a.err != nil {
-				a = <-answers
-			}
+		case err := <-results:
+			return err
+		case <-time.After(delay):
 		}
-		quick = a.took < delay && ctx.Err() == nil
-		return a.err
+		postpone()
+		tries.Go(ask)
+		if <-results == nil {
+			return nil
+		}
+		return <-results
 	}
 }

@@ -90,8 +90,10 @@ func TestHedge(t *testing.T) {
 		{"a site that is slow from the start", []checker{slow}, 1200 * ms, "<nil>"},
 		{"it is quick", []checker{answers(999*ms, nil)}, 999 * ms, "<nil>"},
 		{"one slow request", []checker{hangs, answers(10*ms, nil)}, 1010 * ms, "<nil>"},
-		{"another in the next run", []checker{hangs, passes}, time.Second, "<nil>"},
+		{"another in the next run", []checker{hangs}, 1500 * ms, "timed out after 1.5s"},
+		{"it is quick again", []checker{passes}, 0, "<nil>"},
 		{"the first request fails late", []checker{answers(1100*ms, errDown), answers(200*ms, nil)}, 1200 * ms, "<nil>"},
+		{"it is quick once more", []checker{passes}, 0, "<nil>"},
 		{"the site turns slow, and refuses a second request", []checker{slow, refuses}, 1200 * ms, "<nil>"},
 		{"it stays slow", []checker{slow}, 1200 * ms, "<nil>"},
 		{"a crash", []checker{refuses}, 0, "refused"},
@@ -100,7 +102,7 @@ func TestHedge(t *testing.T) {
 		{"a hang", []checker{hangs, hangs}, 1500 * ms, "timed out after 1.5s"},
 		{"it still hangs", []checker{hangs}, 1500 * ms, "timed out after 1.5s"},
 	})
-	require.Equal(t, 6, postponed, "second requests that have postponed the next run")
+	require.Equal(t, 5, postponed, "second requests that have postponed the next run")
 }
 
 // A rate limit counts the second request, so the next run keeps its distance.
