@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -200,6 +201,21 @@ func counted(s *status.Snapshot) (all []status.Address) {
 		})
 	}
 	return all
+}
+
+// A refused token is no outage, so the status must not promise that the address outlasts the hold deadline.
+func TestOnOutageDoesNotCoverARefusedToken(t *testing.T) {
+	for code, want := range map[int]string{http.StatusInternalServerError: "keep", http.StatusForbidden: ""} {
+		prepare := func(h *fakeHost) {
+			onSegment(h)
+			h.contact = lease.Contact{Node: "h1", Session: "s1", Left: time.Minute, Err: api.StatusError{Code: code}}
+		}
+		runFakeHost(t, fixture.Config(t, "", `10.0.0.1 on_outage = "keep"`), prepare, func(h *fakeHost) {
+			s, err := h.agent.reporter.Snapshot(context.Background())
+			require.NoError(t, err)
+			assert.Equal(t, want, s.Addresses[0].OnOutage, "after the status %d", code)
+		})
+	}
 }
 
 // The socket, /v1/status and the metrics all agree with what the agent passes to package lease.
