@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/consul/api"
 
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/agent/discovery"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -84,7 +83,7 @@ func splitRequired(v config.VIP) (ofService, ofPool []string) {
 func (h *host) registered() (all map[string]consul.LocalService, failing map[string]consul.FailingCheck) {
 	all, failing = map[string]consul.LocalService{}, map[string]consul.FailingCheck{}
 	add := func(name string, v config.VIP) {
-		all[name] = consul.LocalService{ID: name, Name: name, Tags: append(all[name].Tags, discovery.AddressTag+v.Addr().String())}
+		all[name] = consul.LocalService{ID: name, Name: name, Tags: append(all[name].Tags, config.AddressTag+v.Addr().String())}
 	}
 	output := "dead"
 	if h.cluster.nuisances.has(noCheckOutput) {

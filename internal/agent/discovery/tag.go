@@ -2,28 +2,21 @@ package discovery
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"regexp"
 	"strings"
 
 	"github.com/agext/levenshtein"
-
-	"github.com/consul-vip/consul-vip/config"
 )
 
 const (
-	// AddressTag begins the tag by which a service asks for an address.
-	AddressTag = "consul-vip.address="
-	// tagLetters are the letters of AddressTag, of which a misspelt tag may have maxTypos wrong.
+	// tagLetters are the letters of [config.AddressTag], of which a misspelt tag may have maxTypos wrong.
 	tagLetters = "consulvipaddress"
 	maxTypos   = 2
 )
 
 var (
-	errMisspelt  = errors.New("the tag must begin with exactly " + AddressTag)
-	errMalformed = errors.New("not a tag such as " + AddressTag + "10.77.0.100; each address needs its own, without a prefix length")
-	errName      = errors.New("the service's name must have at most 100 letters, digits, dots, dashes and underscores")
+	errName = errors.New("the service's name must have at most 100 letters, digits, dots, dashes and underscores")
 
 	// inNamespace matches the tags that are reserved for this program, in lower case.
 	inNamespace = regexp.MustCompile(`^consul[-_]vip[.=:]`)
@@ -60,20 +53,4 @@ func lettersOf(text string) string {
 		}
 		return r
 	}, text)
-}
-
-// parseTag returns the address that a tag asks for. A prefix length would add a route to the host.
-func parseTag(tag string) (netip.Addr, error) {
-	value, ok := strings.CutPrefix(strings.TrimSpace(tag), AddressTag)
-	if !ok {
-		return netip.Addr{}, errMisspelt
-	}
-	addr, err := netip.ParseAddr(strings.TrimSpace(value))
-	if err != nil || addr.Zone() != "" {
-		return netip.Addr{}, errMalformed
-	}
-	if _, err := config.ParseAddress(addr.String()); err != nil {
-		return netip.Addr{}, fmt.Errorf("%s is not a unicast address that a host may have", addr)
-	}
-	return addr, nil
 }

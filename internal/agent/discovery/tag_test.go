@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 func TestNearMissesAreReported(t *testing.T) {
@@ -14,8 +16,8 @@ func TestNearMissesAreReported(t *testing.T) {
 		"consul-vip=", "consul-vip.pool=", "Consul-VIP.address=",
 	} {
 		if tag := key + a; assert.True(t, meant(tag), tag) {
-			_, err := parseTag(tag)
-			assert.Equal(t, errMisspelt, err, tag)
+			_, err := config.ParseTag(tag)
+			assert.EqualError(t, err, "the tag must begin with exactly consul-vip.address=", tag)
 		}
 	}
 }

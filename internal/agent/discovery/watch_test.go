@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/consul/api"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/lease/consul"
 )
 
@@ -89,7 +90,7 @@ func (a *fakeAgent) register(id string, kind api.ServiceKind, tags ...string) {
 	a.services[id] = consul.LocalService{ID: id, Name: id, Kind: kind, Tags: tags}
 }
 
-const tag = AddressTag + "10.0.0.100"
+const tag = config.AddressTag + "10.0.0.100"
 
 var (
 	none      = map[string]Health{}
