@@ -21,6 +21,7 @@ import (
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -348,9 +349,15 @@ func TestReady(t *testing.T) {
 func TestReadyNamesTheCause(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.mu.Lock()
-		h.contact = lease.Contact{Err: errors.New("tls: expired certificate")}
+		h.contact = lease.Contact{Err: errors.New("tls: bad certificate")}
 		h.mu.Unlock()
-		require.EqualError(t, h.agent.reporter.Ready(context.Background()), "the keys in Consul have not been read: tls: expired certificate")
+		require.EqualError(t, h.agent.reporter.Ready(context.Background()), "the keys in Consul have not been read: tls: bad certificate")
+
+		end := time.Now().Add(time.Minute)
+		h.agent.reporter.certificate = func() *consul.Certificate { return &consul.Certificate{NotAfter: end} }
+		require.ErrorIs(t, h.agent.reporter.Ready(context.Background()), errNoState)
+		time.Sleep(2 * time.Minute)
+		require.ErrorIs(t, h.agent.reporter.Ready(context.Background()), errExpired)
 	})
 }
 
