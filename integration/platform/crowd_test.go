@@ -49,13 +49,13 @@ type crowd struct {
 	requests []request  // those that have ended
 }
 
-// newCrowd sends visitors from the lab's client to a web server's address and port, until leaves is called.
-func newCrowd(s *scene.Scene, address string) *crowd {
+// newCrowd sends visitors from the lab's client to a web server's address and port, some time apart, until leaves is called.
+func newCrowd(s *scene.Scene, address string, apart time.Duration) *crowd {
 	ctx, cancel := context.WithCancel(s.T.Context())
 	var all sync.WaitGroup
 	c := &crowd{scene: s, leaves: func() { cancel(); all.Wait() }}
 	all.Go(func() {
-		for lab.Sleep(ctx, visitorsApart) == nil {
+		for lab.Sleep(ctx, apart) == nil {
 			all.Go(func() {
 				r := c.visit(address)
 				c.mu.Lock()

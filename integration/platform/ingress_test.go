@@ -87,7 +87,7 @@ func (s *ingress) opens() {
 	s.obeysDoctor()
 
 	s.runs("chmod 700", s.systems...)
-	s.NotContains(s.does(first, "exec 2>&1\n"+s.page.next("consul-vip job")), "Warning")
+	s.NotContains(s.does(first, "exec 2>&1\n"+s.page.next("consul-vip deploy")), "Warning")
 	s.shows(s.page.transcript("consul-vip status"), first)
 	s.allContend()
 

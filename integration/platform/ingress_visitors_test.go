@@ -75,7 +75,7 @@ func (s *ingress) applicationRuns() {
 func (s *ingress) visited() *crowd {
 	s.T.Helper()
 	s.allContend()
-	c := newCrowd(s.Scene, "10.77.0.100:80")
+	c := newCrowd(s.Scene, "10.77.0.100:80", visitorsApart)
 	s.T.Cleanup(c.leaves)
 	s.Await(c.gets(""))
 	return c

@@ -14,7 +14,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
-	"github.com/consul-vip/consul-vip/internal/testkit/needs"
 )
 
 const nomadGuide = "guides/nomad.md"
@@ -33,8 +32,22 @@ tls {
 }
 `
 
-// nomadAddress is the line of the guide's job that TLS replaces.
-const nomadAddress = "-env NOMAD_ADDR=http://127.0.0.1:4646 \\\n"
+// nomadTLSOptions are those that the guide names for the agents' way to a Nomad with TLS.
+const nomadTLSOptions = " -env NOMAD_CACERT=/etc/nomad-tls/ca.pem -env NOMAD_CLIENT_CERT=/etc/nomad-tls/client.pem -env NOMAD_CLIENT_KEY=/etc/nomad-tls/client-key.pem"
+
+// consulTLS returns the options of the guide's command for a Consul with TLS.
+func consulTLS(t *testing.T) string {
+	t.Helper()
+	return strings.NewReplacer("consul-vip deploy", "", "vip.hcl", "", "\\\n", "").Replace(codeBlocks(t, nomadGuide+"#TLS")[0].text)
+}
+
+// tokenForNomad creates the token that an older Nomad needs, and returns the options that give it to the agents.
+func (r *recipe) tokenForNomad(scheme string) string {
+	r.T.Helper()
+	blocks := codeBlocks(r.T.T, nomadGuide+"#A token for Nomad")
+	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(r.does(r.systems[0], blocks[0].text))
+	return strings.NewReplacer("SECRET", secret[1], "http", scheme).Replace(blocks[1].text)
+}
 
 // TestNomadGuide follows the guide in a cluster whose Consul and Nomad have ACLs and TLS. It begins without the token that
 // only an older Nomad needs, so that both ways to Nomad are used.
@@ -44,14 +57,14 @@ func TestNomadGuide(t *testing.T) {
 	first, tasks := r.systems[0], r.tasks()
 	r.runs("cat >vip.hcl", first)
 	r.createsTokens()
-	job := r.page.next("(")
-	r.Contains(job, nomadAddress)
-	job = strings.Replace(job, nomadAddress, codeBlocks(t, nomadGuide+"#TLS")[0].text+"\n", 1)
+	r.runs("echo 'namespace", first)
+	r.page.next("$ consul-vip deploy") // the section on TLS has the whole command
+	job := asManager + codeBlocks(t, nomadGuide+"#TLS")[0].text
 	updates := func(want string) scene.Condition {
 		return r.prints(first, "consul-vip doctor || true", want+` +nomad-updates`)
 	}
 
-	r.does(first, regexp.MustCompile(`-env NOMAD_TOKEN=\S+`).ReplaceAllString(job, ""))
+	r.does(first, job)
 	r.allContend()
 	r.Await(r.prints(first, "nomad alloc exec -job consul-vip consul-vip status -token-file="+tokenFile, `10.77.0.100 +held .* h1:100 h2:100 h3:100`))
 	r.Await(r.prints(first, "nomad service info consul-vip", `(?s)(10\.77\.0\.1\d:\d+.*){3}`))
@@ -63,13 +76,13 @@ func TestNomadGuide(t *testing.T) {
 		tasks.stays(r.allContend(), func() { r.does(first, "nomad job restart -yes -on-error=fail -batch-wait=5s consul-vip") })
 	})
 
+	job += " " + r.tokenForNomad("https") + nomadTLSOptions
 	update := func() { r.replacesAll(func() { r.does(first, job) }) }
 	if scene.Older(scene.VersionOf(t, lab.Nomad), "1.6.4") {
 		r.Await(updates("warning"))
 		tasks.handsOver(r.allContend(), taskUnasked, update)
 	}
 	r.Await(updates("ok"))
-	job = strings.Replace(job, "vip.hcl", "-max-parallel=3 vip.hcl", 1) // which saves half a minute
 	tries(r.Scene, "an update", func() {
 		second := scene.IPv4.Next()
 		r.does(first, fmt.Sprintf(`echo 'vip "%s" {}' >>vip.hcl`, second))
@@ -85,47 +98,38 @@ func TestNomadGuide(t *testing.T) {
 	r.Await(tasks.logs(owner, began, cannotAsk, "a policy with read-job"))
 }
 
-// TestNomadGuideInFourBlocks pastes the guide's blocks as they are, in a cluster with both ACLs. Then it pastes the job's block again,
-// also where that must stop.
-func TestNomadGuideInFourBlocks(t *testing.T) {
+// TestNomadGuideAsPrinted pastes the guide's blocks as they are, in a cluster with both ACLs. Then it makes the usual mistakes,
+// and goes on as one who keeps the job in git.
+func TestNomadGuideAsPrinted(t *testing.T) {
 	t.Parallel()
-	needs.Program(t, "zsh")
 	r := bootForGuide(t, lab.ClusterConfig{})
 	r.preparesClients(nomadACL)
 	first := r.systems[0]
 	r.logsInToNomad(first)
-	succeeds := func(shell, commands string) string {
-		t.Helper()
-		out, succeeded := r.pastes(shell, commands)
-		r.True(succeeded, out)
-		return out
-	}
-	file, job, doctor := r.page.next("cat >vip.hcl"), r.page.next("("), r.page.next("for node")
-	succeeds("bash", file)
-	succeeds("bash", asManager+tokensFor(t, "h1", "h2", "h3"))
-	succeeds("bash", job)
+	r.runs("cat >vip.hcl", first)
+	r.createsTokens()
+	r.runs("echo 'namespace", first)
+	deploy := r.page.transcript("consul-vip deploy")[0]
+	r.NoError(compareOutput(deploy.shown, r.administers("exec 2>&1\n"+deploy.command)))
 	r.Await(r.ServesAll(r.allContend()))
-	r.Regexp(`(?s)(ok +acl .*ok +nomad-updates .*){3}`, succeeds("bash", doctor))
+	r.Regexp(`(?s)(ok +acl .* nomad-updates .*){3}`, r.administers(r.page.next("for node")))
 
-	stored := func() string {
-		return r.does(first, "nomad acl token list; nomad job inspect -t '{{.Version}} {{.JobModifyIndex}}' consul-vip")
+	version := func() string { return r.does(first, "nomad job inspect -t '{{.Version}}' consul-vip") }
+	before := version()
+	for says, mistake := range map[string]string{
+		"NOMAD_TOKEN needs":      "unset NOMAD_TOKEN",
+		"connection refused":     "export NOMAD_ADDR=http://127.0.0.1:4649",
+		"missing ACL permission": "unset CONSUL_HTTP_TOKEN",
+		"vip.hcl:8:3":            "mkdir typo; sed s/require/requires/ vip.hcl >typo/vip.hcl; cd typo",
+	} {
+		r.Contains(r.administers(fmt.Sprintf("exec 2>&1; %s; ! %s", mistake, deploy.command)), says)
 	}
-	before := stored()
-	for _, shell := range []string{"bash", "zsh"} {
-		succeeds(shell, job)
-		for says, commands := range map[string]string{
-			"Permission denied":  "unset NOMAD_TOKEN\n" + job,
-			"connection refused": "export NOMAD_ADDR=http://127.0.0.1:4649\n" + job,
-			"vip.hcl:8:3":        strings.Replace(file, "require", "requires", 1) + job,
-			"Failed to place":    strings.Replace(job, "vip.hcl", "-memory=100000000 vip.hcl", 1),
-		} {
-			out, succeeded := r.pastes(shell, file+commands)
-			r.False(succeeded, out)
-			r.Contains(out, says)
-		}
-		succeeds(shell, file)
-		r.Equal(before, stored(), "the tokens and the job, in %s", shell)
-	}
+	r.Equal(before, version())
+
+	defer r.follows(nomadGuide + "#Keep the job in git")()
+	r.does(first, "echo '# changed' >>vip.hcl")
+	r.Contains(r.does(first, "set +e\n"+r.page.next("consul-vip job -max-parallel")+"true"), "3 create/destroy update")
+	r.replacesAll(func() { r.runs("consul-vip job", first) })
 }
 
 // bootForGuide boots the hosts that the guide assumes, each with a web server.
@@ -158,6 +162,7 @@ func newSecureCluster(t *testing.T) *recipe {
 	certs, err := lab.NewCertificates(dir)
 	require.NoError(t, err)
 	r := bootForGuide(t, lab.ClusterConfig{TLS: certs})
+	r.certificates = certs
 	files, err := os.ReadDir(dir)
 	r.NoError(err)
 	for _, b := range r.systems {
@@ -184,7 +189,12 @@ func TestNomadGuideDocker(t *testing.T) {
 	s.env = append(s.env, "DOCKER_HOST=unix://"+engine.Socket)
 	image := regexp.MustCompile(`Loaded image: (\S+)`).FindStringSubmatch(s.next("docker load"))
 	s.Len(image, 2, "the name of the image")
-	s.next("consul-vip job", "IMAGE", image[1])
+	deploy := s.commands[0]
+	s.next("consul-vip deploy", "IMAGE", image[1])
+	s.ready()
+	s.commands = append([]string{deploy + " -env=CHANGED=1"}, s.commands...)
+	s.Regexp(allPass, s.next("consul-vip deploy", "IMAGE", image[1]))
+	s.Traffic.NoLongGap()
 	s.Regexp(`10.77.0.100 +held +`+s.ready().Name, s.next("nomad alloc exec"))
 	s.Empty(s.commands, "commands of the guide that were not run")
 }

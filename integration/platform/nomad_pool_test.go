@@ -45,7 +45,7 @@ func TestNomadPoolTutorial(t *testing.T) {
 	})
 
 	s.next("echo 'pool")
-	s.next("consul-vip job", "vip.hcl", "vip.hcl -binary="+s.ConsulVIP)
+	s.next("consul-vip deploy", "vip.hcl", "vip.hcl -binary="+s.ConsulVIP)
 	s.Holds(s.Addresses.Unbound())
 	s.next("nomad job run hello")
 	owner := s.steady(instances)

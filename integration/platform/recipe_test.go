@@ -25,6 +25,8 @@ type recipe struct {
 	systems []*scene.System // on the hosts that serve the address
 	env     []string        // of the operator's shell
 	cables  []string        // the interfaces that a test has added to those hosts
+
+	certificates *lab.Certificates // nil without TLS
 }
 
 // newRecipe starts a lab whose Consul agents have the page's first file, and boots its hosts.

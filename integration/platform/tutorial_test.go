@@ -54,7 +54,7 @@ func (s *tutorial) next(begins string, replace ...string) string {
 	s.True(strings.HasPrefix(line, begins), "the tutorial goes on with %q", line)
 	ctx, cancel := context.WithTimeout(s.T.Context(), 2*time.Minute)
 	defer cancel()
-	replace = append(replace, "consul-vip job", "consul-vip job -env CONSUL_VIP_CONSUL_PREFIX="+s.Name)
+	replace = append(replace, "consul-vip deploy", "consul-vip deploy -env CONSUL_VIP_CONSUL_PREFIX="+s.Name)
 	script := fmt.Sprintf("cd %q && %s", s.dir, strings.NewReplacer(replace...).Replace(line))
 	out, err := s.Servers[0].Run(ctx, lab.Command{Args: []string{"sh", "-c", script}, Env: s.env})
 	s.NoError(err, "%s", out)

@@ -11,7 +11,7 @@ import (
 
 // versionTests show whether consul-vip works with a Consul and a Nomad. They run Nomad only under systemd, where it has
 // control groups: the raw_exec driver of 1.8.0 to 1.9.7 fails in the tests that hide them.
-var versionTests = []string{"TestConformity", "TestQuickStart", "TestNomadGuide"}
+var versionTests = []string{"TestConformity", "TestQuickStart", "TestNomadGuide", "TestDeploy"}
 
 // findVersions says which Consul and Nomad are tested, and reports whether both are there.
 func (s *suite) findVersions(ctx context.Context) bool {

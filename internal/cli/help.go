@@ -11,7 +11,7 @@ import (
 const introduction = `consul-vip keeps a virtual IP on one healthy host of a Nomad or Consul cluster.
 
     echo 'vip "10.77.0.100" {}' >vip.hcl
-    consul-vip job vip.hcl | nomad job run -
+    consul-vip deploy vip.hcl
     consul-vip status
 
 Usage: consul-vip [--version] [--help] <command> [<args>]
@@ -22,7 +22,7 @@ var commandGroups = []struct {
 	title string
 	names []string
 }{
-	{"Set up", []string{"validate", "policy", "doctor", "job", "agent", "import"}},
+	{"Set up", []string{"validate", "policy", "doctor", "deploy", "job", "agent", "import"}},
 	{"Look", []string{"status", "history", "members", "pools", "probe"}},
 	{"Operate", []string{"drain", "undrain", "move", "unpin", "release"}},
 	{"Other", []string{"announce", "stop", "version"}},

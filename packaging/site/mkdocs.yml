@@ -52,6 +52,7 @@ nav:
       - Rare cases of two owners: internals/rare-two-owners.md
       - Rare cases of no owner: internals/rare-no-owner.md
       - Rare cases of moves: internals/rare-moves.md
+      - How deploy paces an update: internals/deploy.md
       - Formats: internals/formats.md
       - Testing: internals/testing.md
       - Benchmark method: internals/benchmark-method.md

@@ -1,0 +1,228 @@
+package deploy
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/nomad/api"
+	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+// keysOf returns the keys of members, given by the fields of their values. h1 serves some addresses, each as ADDRESS or ADDRESS=SERVICE.
+func keysOf(members map[string]string, served ...string) *kv.State {
+	keys := map[string][2]string{}
+	for node, fields := range members {
+		keys["p/.members/"+node] = [2]string{fmt.Sprintf(`{"node":%q,"session":"s",%s}`, node, fields), "s"}
+	}
+	for _, text := range served {
+		name, service, _ := strings.Cut(text, "=")
+		keys["p/"+name+"/.lock"] = [2]string{fmt.Sprintf(`{"state":"held","node":"h1","session":"s","service":%q}`, service), "s"}
+	}
+	return fixture.KeysWith(keys)
+}
+
+func TestFallback(t *testing.T) {
+	for name, tt := range map[string]struct {
+		versions string // the current one first
+		working  []uint64
+		want     int // -1 for none
+	}{
+		"the current one has passed":                  {"passed held passed", []uint64{2}, 2},
+		"an update was abandoned":                     {"held passed", []uint64{0, 1}, 0},
+		"two were":                                    {"held held passed", []uint64{1, 2}, 0},
+		"the first run has failed":                    {"held", []uint64{0}, -1},
+		"a job from nomad job run works on some host": {"plain passed", []uint64{1}, 1},
+		"such a job works nowhere":                    {"plain passed", []uint64{0}, 0},
+		"the job was stopped":                         {"held stopped passed", nil, -1},
+	} {
+		kinds := strings.Fields(tt.versions)
+		var all versions
+		for i, kind := range kinds {
+			job := printed("")
+			if kind == "held" {
+				job = heldCopy(job, 0, true)
+			}
+			job.Version = new(uint64(len(kinds) - 1 - i))
+			job.Stop = new(kind == "stopped")
+			job.Stable = new(kind == "passed" || kind == "stopped") // Nomad copies the mark
+			all = append(all, job)
+		}
+		got := -1
+		if job := all.fallback(tt.working); job != nil {
+			got = int(*job.Version)
+		}
+		assert.Equal(t, tt.want, got, name)
+	}
+}
+
+func TestTrial(t *testing.T) {
+	errLate := errors.New("not ready")
+	var (
+		pending  = sighting{fault: errLate}
+		starting = sighting{started: true, fault: errLate}
+		checking = sighting{started: true, joined: true, fault: errLate}
+		well     = sighting{started: true, joined: true}
+	)
+	for name, tt := range map[string]struct {
+		at      func(second int) sighting
+		verdict int // in seconds
+		fault   error
+	}{
+		"well from the start": {func(int) sighting { return well }, 3, nil},
+		"ready late":          {func(s int) sighting { return pick(s < 10, checking, well) }, 10, nil},
+		"a slow process":      {func(s int) sighting { return pick(s < 10, starting, well) }, 13, nil},
+		"a slow pull":         {func(s int) sighting { return pick(s < 200, pending, well) }, 203, nil},
+		"never started":       {func(int) sighting { return pending }, 301, errLate},
+		"never ready":         {func(int) sighting { return checking }, 19, errLate},
+		"well by inheritance": {func(s int) sighting { return pick(s < 3, well, checking) }, 19, errLate},
+		"failed for good":     {func(int) sighting { return sighting{ended: true, fault: errLate} }, 0, errLate},
+		"a crash every 2 s":   {func(s int) sighting { return sighting{started: true, joined: true, restarts: uint64(s / 2)} }, 19, errUnsteady},
+	} {
+		var (
+			trial  trial
+			fault  error
+			second = -1
+		)
+		for !trial.over {
+			second++
+			fault = trial.see(tt.at(second), time.Unix(int64(second), 0), limits{checks: 3 * time.Second, verdict: 18 * time.Second})
+		}
+		assert.Equal(t, tt.verdict, second, name)
+		assert.Equal(t, tt.fault, fault, name)
+	}
+}
+
+func pick(first bool, a, b sighting) sighting {
+	if first {
+		return a
+	}
+	return b
+}
+
+func TestLosses(t *testing.T) {
+	const (
+		fit        = `"vips":{"10.0.0.1":100}`
+		ranksLast  = `"vips":{"10.0.0.1":1101}`
+		notFit     = `"vips":{"10.0.0.1":2102},"unfit":{"dead":["10.0.0.1"]}`
+		ineligible = `"ineligible":{"no such interface":["10.0.0.1"]}`
+		failing    = fit + `,"failing":{"hook attach: exit status 1":["10.0.0.1"]}`
+		gaveUp     = ranksLast + `,"warning":{"hook attach":["10.0.0.1"]},"meanings":{"hook attach":{"kind":"unattached"}}`
+		blind      = `"pools":{"hidden_services":["shop"]}`
+	)
+	for _, tt := range []struct{ before, now, why string }{
+		{fit, fit, ""},
+		{fit, ranksLast, ""},
+		{fit, notFit, "dead"},
+		{fit, ineligible, "no such interface"},
+		{fit, failing, "hook attach: exit status 1"},
+		{fit, gaveUp, "hook attach"},
+		{gaveUp, gaveUp, ""},
+		{fit, blind, "its ACL token may not read the service shop"},
+		{notFit, notFit, ""},
+		{notFit, fit, ""},
+		{notFit, ineligible, "no such interface"},
+		{ineligible, ineligible, ""},
+		{failing, failing, ""},
+	} {
+		var want []loss
+		if tt.why != "" {
+			want = []loss{{address, tt.why}}
+		}
+		got := losses(keysOf(map[string]string{"h1": tt.before}, address), keysOf(map[string]string{"h1": tt.now}, address), "h1", "h1")
+		assert.Equal(t, want, got, "from %s to %s", tt.before, tt.now)
+	}
+}
+
+func TestChanges(t *testing.T) {
+	keys := keysOf(map[string]string{
+		"h1": `"vips":{"10.0.0.1":100,"10.0.0.20":100},"ineligible":{"no such interface":["10.9.0.1"]},"services":{"shop":["10.0.0.20"]},` +
+			`"pools":{"defined":[{"name":"p","addresses":["10.0.0.20-10.0.0.29"]}]}`,
+		"systemd": `"vips":{"10.0.0.99":100}`,
+	}, "10.0.0.1", "10.0.0.20=shop")
+	const (
+		one    = "vip \"10.0.0.1\" {}\n"
+		two    = "vip \"10.0.0.2\" {}\n"
+		unused = "vip \"10.9.0.1\" {}\n"
+	)
+	pool := func(addresses, service string) string {
+		return fmt.Sprintf("pool \"p\" {\naddresses = [%q]\nservices = [%q]\n}\n", addresses, service)
+	}
+	same := pool("10.0.0.20-10.0.0.29", "*")
+	for name, tt := range map[string]struct{ config, remove, lines, refusals string }{
+		"nothing":                 {one + unused + same, "", "No address comes or goes.", ""},
+		"an address comes":        {one + two + unused + same, "", "+ 10.0.0.2", ""},
+		"an unserved one goes":    {one + two + same, "", "+ 10.0.0.2; - 10.9.0.1", ""},
+		"a served one goes":       {unused + same, "", "- 10.0.0.1, which h1 serves", "lacks"},
+		"with -remove":            {unused + same, "10.0.0.1", "- 10.0.0.1, which h1 serves", ""},
+		"a typo with -remove":     {two + unused + same, "10.0.0.1", "+ 10.0.0.2; - 10.0.0.1, which h1 serves", "both"},
+		"it only falls in a pool": {unused + pool("10.0.0.1-10.0.0.29", "*"), "", "+ 10.0.0.1-10.0.0.29 in a pool; - 10.0.0.20-10.0.0.29 in a pool; - 10.0.0.1, which h1 serves", "lacks both"},
+		"a pool loses a service":  {one + unused + pool("10.0.0.20-10.0.0.29", "blog"), "", "- 10.0.0.20, which h1 serves", "lacks"},
+		"a pool is narrowed":      {one + unused + pool("10.0.0.21-10.0.0.29", "*"), "10.0.0.20", "+ 10.0.0.21-10.0.0.29 in a pool; - 10.0.0.20-10.0.0.29 in a pool; - 10.0.0.20, which h1 serves", ""},
+		"a pool is mistyped":      {one + unused + pool("10.1.0.20-10.1.0.29", "*"), "10.0.0.20", "+ 10.1.0.20-10.1.0.29 in a pool; - 10.0.0.20-10.0.0.29 in a pool; - 10.0.0.20, which h1 serves", "both"},
+	} {
+		c := compare(fixture.Config(t, tt.config), keys, []string{"h1"}, strings.Fields(tt.remove))
+		assert.Equal(t, tt.lines, strings.Join(c.lines(), "; "), name)
+		var refusals []string
+		for _, o := range c.objections() {
+			refusals = append(refusals, map[bool]string{true: "lacks", false: "both"}[o.firm])
+		}
+		assert.Equal(t, tt.refusals, strings.Join(refusals, " "), name)
+	}
+}
+
+func TestPoolsOfSeveralMembersAreShownOnce(t *testing.T) {
+	const member = `"pools":{"defined":[{"name":"p","addresses":["10.0.0.20-10.0.0.29"]}]}`
+	keys := keysOf(map[string]string{"h1": member, "h2": member})
+	assert.Equal(t, []string{"+ 10.0.0.1", "- 10.0.0.20-10.0.0.29 in a pool"}, compare(fixture.Config(t, "", address), keys, []string{"h1", "h2"}, nil).lines())
+}
+
+func TestMemberOfAClient(t *testing.T) {
+	keys := keysOf(map[string]string{
+		"edge": `"consul_agent":{"node":"a.example.com"}`,
+		"b":    `"links":[{"addrs":["10.0.0.12/24"]}]`,
+		"c":    `"consul_agent":{"node":"c"}`,
+	})
+	for want, c := range map[string]client{
+		"edge": {name: "c", consulNode: "a.example.com"},
+		"b":    {name: "nomad-b", address: netip.MustParseAddr("10.0.0.12")},
+		"c":    {name: "c"},
+		"":     {name: "d", consulNode: "d"},
+	} {
+		assert.Equal(t, want, c.member(keys))
+	}
+}
+
+func TestWhyAnAgentIsNotReady(t *testing.T) {
+	const (
+		started = `{"@level":"info","@message":"consul-vip started"}` + "\n"
+		warning = `{"@level":"warn","@message":"cannot ask Nomad","reason":"unrelated"}` + "\n"
+		stopped = `{"@level":"error","@message":"consul-vip stopped","reason":"another agent runs"}` + "\n"
+	)
+	exited := &api.TaskState{Restarts: 1, Events: []*api.TaskEvent{{Type: api.TaskTerminated, ExitCode: 1, DisplayMessage: "Exit Code: 1"}, {Type: api.TaskRestarting}}}
+	killed := &api.TaskState{Restarts: 1, Events: []*api.TaskEvent{{Type: api.TaskTerminated, ExitCode: 137, Signal: 9, DisplayMessage: "OOM Killed"}}}
+	refuses := api.AllocCheckStatus{Status: checkFailure, StatusCode: 503, Output: "no session in Consul\n"}
+	for _, tt := range []struct {
+		readiness
+		log, want string
+	}{
+		{readiness{task: exited}, started + stopped + started + warning, "has an agent that exits: another agent runs"},
+		{readiness{task: exited}, "consul-vip: reading the token: no such file\n" + started, "has an agent that exits: reading the token: no such file"},
+		{readiness{task: exited}, "2027-01-01T00:00:00Z [ERROR] consul-vip stopped: reason=\"lost\"\n", `has an agent that exits: reason="lost"`},
+		{readiness{task: exited}, started + warning, "has an agent that exits: Exit Code: 1"},
+		{readiness{task: killed}, stopped, "has an agent that exits: OOM Killed"},
+		{readiness{task: exited, check: refuses}, stopped, "is not ready: no session in Consul"},
+		{readiness{task: new(api.TaskState)}, "", "has not started the agent"},
+	} {
+		if !tt.exitsByItself() {
+			tt.log = ""
+		}
+		assert.EqualError(t, tt.why(tt.log), tt.want)
+	}
+}

@@ -1,0 +1,134 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// inEachRelease runs a test in virtual time, with each way in which Nomad paces an update.
+func inEachRelease(t *testing.T, test func(*testing.T, *model)) {
+	for name, r := range releases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { test(t, newModel(t, r)) })
+		})
+	}
+}
+
+func everywhere(text string) []string { return slices.Repeat([]string{text}, len(hosts)) }
+
+func TestGoodUpdate(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		u, out := m.update("better", "")
+		require.NoError(t, u.Run(t.Context()))
+		assert.Equal(t, "No address comes or goes.\nh1 has passed\nh2 has passed\nh3 has passed\nh1 serves 10.0.0.1\n", out.String())
+		assert.Equal(t, everywhere("better"), m.running())
+		job := m.current()
+		assert.True(t, sameSpec(&job, printed("better")), "the job is the printed one, and no copy")
+		assert.True(t, passed(&job))
+
+		require.NoError(t, u.Run(t.Context()))
+		assert.Equal(t, job.Version, m.current().Version, "after a second run")
+	})
+}
+
+func TestBadUpdateStopsAtOneHost(t *testing.T) {
+	for text, why := range map[string]string{
+		unfit:    "h1 can no longer serve 10.0.0.1: check web: status 500",
+		unready:  "h1 is not ready: ACL not found",
+		noBinary: "h1 cannot start the agent: no such file",
+	} {
+		t.Run(text, func(t *testing.T) {
+			inEachRelease(t, func(t *testing.T, m *model) {
+				u, out := m.update(text, "")
+				require.ErrorContains(t, u.Run(t.Context()), "the job is reverted, because "+why)
+				assert.Contains(t, out.String(), "h1 is back")
+				time.Sleep(10 * time.Minute)
+				assert.Equal(t, []string{"h1"}, m.reached(text))
+				assert.Equal(t, everywhere("good"), m.running())
+			})
+		})
+	}
+}
+
+// Nomad takes such an agent for healthy all the time.
+func TestInheritedResultPassesNoHost(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		m.decides = time.Minute
+		u, _ := m.update(unfit, "interval = \"1m\"\nrise = 1\nfall = 2")
+		require.ErrorContains(t, u.Run(t.Context()), "h1 can no longer serve")
+		assert.Equal(t, []string{"h1"}, m.reached(unfit))
+	})
+}
+
+func TestNomadsRevertIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, releases["from 1.11.1"])
+		u, out := m.update(noBinary, "")
+		require.Error(t, u.Run(t.Context()))
+		assert.Contains(t, out.String(), "Nomad has reverted the job, because h1 cannot start the agent: no such file")
+		assert.EqualValues(t, 2, *m.current().Version, "the first job, the copy and one revert")
+	})
+}
+
+func TestForceRevertsNothing(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		u, out := m.update(unready, "")
+		u.Force = true
+		require.ErrorContains(t, u.Run(t.Context()), "the job is updated, but no client has an agent that is ready")
+		assert.Contains(t, out.String(), "Warning: h3 is not ready: ACL not found")
+		assert.Equal(t, everywhere(unready), m.running())
+		assert.False(t, *m.current().Stable)
+
+		u, _ = m.update("repaired", "")
+		require.NoError(t, u.Run(t.Context()), "the repair of a version that did not pass")
+	})
+}
+
+func TestInterruptionReverts(t *testing.T) {
+	for _, force := range []bool{false, true} {
+		inEachRelease(t, func(t *testing.T, m *model) {
+			ctx, cancel := context.WithTimeoutCause(t.Context(), 5*time.Second, errors.New("interrupted"))
+			defer cancel()
+			u, _ := m.update("better", "")
+			u.Force = force
+			require.EqualError(t, u.Run(ctx), "the job is reverted, because the update was interrupted")
+			assert.Equal(t, everywhere("good"), m.running())
+		})
+	}
+}
+
+func TestUpdateLeavesAnothersJobAlone(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		time.AfterFunc(time.Second, func() { m.locked(func() { m.register(printed("theirs")) }) })
+		u, _ := m.update("ours", "")
+		require.ErrorIs(t, u.Run(t.Context()), errReplaced)
+		assert.Equal(t, "theirs", m.current().Meta["text"])
+	})
+}
+
+func TestUpdateDoesNotHangIfNomadStops(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		m.locked(func() { m.frozen = true })
+		u, _ := m.update("better", "")
+		require.ErrorIs(t, u.Run(t.Context()), errStalled)
+		assert.Equal(t, "good", m.current().Meta["text"])
+	})
+}
+
+func TestHeldCopy(t *testing.T) {
+	job := printed("good")
+	held := heldCopy(job, 20*time.Second, false)
+	assert.Equal(t, 30*time.Second, *held.Update.MinHealthyTime)
+	assert.Equal(t, 330*time.Second, *held.Update.HealthyDeadline)
+	assert.False(t, *held.Update.AutoRevert)
+	assert.Nil(t, held.Update.HealthCheck, "with manual health, an abandoned update would hang")
+	assert.True(t, isHeld(held))
+	assert.Equal(t, printed("good"), job)
+}

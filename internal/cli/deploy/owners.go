@@ -1,0 +1,139 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+// ownership is what has become of the addresses after an update.
+type ownership struct {
+	served map[string][]string // those with a fit owner, by that member
+	// The others. An address that had a fit owner before the update is in neither list, because its loss is an error.
+	ownerlessAdded, ownerlessBefore []loss
+}
+
+func hasFitOwner(keys *kv.State, name string) bool {
+	owner := keys.ServedBy(name)
+	return owner != "" && !keys.Members[owner].IsUnfit(name) && keys.WhyFailing(name) == "" && !keys.Attaching(name)
+}
+
+// awaitOwners waits until each address that is new, or had a fit owner, has one. It fails if an address has lost its fit owner.
+func (u *Update) awaitOwners(ctx context.Context, before *survey) (o ownership, err error) {
+	// An owner whose own checks have not decided seems fit, but the trials have waited for those.
+	_ = retry(ctx, limitsFor(u.Config).verdict, func() error {
+		o, err = u.owners(ctx, before)
+		return cmp.Or(err, ownerless(o.ownerlessAdded))
+	})
+	return o, cmp.Or(ctx.Err(), err)
+}
+
+func (u *Update) owners(ctx context.Context, before *survey) (ownership, error) {
+	keys, err := u.Consul.Keys(ctx)
+	if err != nil {
+		return ownership{}, fmt.Errorf("the owners cannot be read: %w", err)
+	}
+	o := ownership{served: map[string][]string{}}
+	catalog := newCatalog(u.Consul)
+	var lost []loss
+	for _, w := range wanted(u.Config, before.keys, keys) {
+		if hasFitOwner(keys, w.name) {
+			owner := keys.ServedBy(w.name)
+			o.served[owner] = append(o.served[owner], w.name)
+			continue
+		}
+		hosts, err := catalog.hosts(ctx, w.service, w.name)
+		if err != nil {
+			return o, err
+		}
+		switch l := (loss{w.name, keys.Situation(w.name)}); {
+		case w.service != "" && hosts == nil: // its team has stopped the service
+		case hasFitOwner(before.keys, w.name):
+			lost = append(lost, l)
+		case len(before.keys.Interests(w.name)) == 0:
+			o.ownerlessAdded = append(o.ownerlessAdded, l)
+		default:
+			o.ownerlessBefore = append(o.ownerlessBefore, l)
+		}
+	}
+	return o, ownerless(lost)
+}
+
+// use is an address, and the service that has it from a pool, if any.
+type use struct{ name, service string }
+
+// wanted returns the addresses of a configuration: those of its vip blocks, and those that services have from its pools in any of some states.
+func wanted(cfg *config.Config, states ...*kv.State) (uses []use) {
+	seen := map[string]bool{}
+	for _, v := range cfg.VIPs {
+		uses = append(uses, use{name: v.Addr().String()})
+		seen[v.Addr().String()] = true
+	}
+	for _, keys := range states {
+		for _, name := range keys.Names() {
+			if !seen[name] && stays(cfg, keys, name) {
+				uses = append(uses, use{name, keys.Service(name)})
+				seen[name] = true
+			}
+		}
+	}
+	return uses
+}
+
+// ownerless returns an error that names addresses without a fit owner, with the reason for the first one, or nil.
+func ownerless(addresses []loss) error {
+	if addresses == nil {
+		return nil
+	}
+	first := addresses[0]
+	if len(addresses) == 1 {
+		return fmt.Errorf("%s has no fit owner: %s", first.name, first.why)
+	}
+	return fmt.Errorf("%s %s addresses have no fit owner; the first: %s", first.name, printable.More(len(addresses)-1), first.why)
+}
+
+func (o ownership) empty() bool {
+	return len(o.served)+len(o.ownerlessAdded)+len(o.ownerlessBefore) == 0
+}
+
+// lines names the owners.
+func (o ownership) lines() (lines []string) {
+	for _, node := range slices.Sorted(maps.Keys(o.served)) {
+		lines = append(lines, node+" serves "+printable.List(o.served[node], listed))
+	}
+	return lines
+}
+
+// forgetRemoved deletes the locks of the removed addresses, or "consul-vip status" would go on failing for them.
+func (u *Update) forgetRemoved(ctx context.Context, before *survey) error {
+	if before.changes.removed == nil {
+		return nil
+	}
+	return retry(ctx, readyTime, func() error {
+		keys, err := u.Consul.Keys(ctx)
+		if err != nil {
+			return fmt.Errorf("the locks of the removed addresses cannot be read: %w", err)
+		}
+		for _, r := range before.changes.removed {
+			lock, exists := keys.Locks[r.name]
+			switch {
+			case !exists, stays(u.Config, keys, r.name): // a service has asked a pool for it
+			case wantedBy(keys, r.name, before.members):
+				return errors.New("an agent still has the removed address " + r.name)
+			case lock.Session != "" || len(keys.Interests(r.name)) > 0: // an agent outside the job has it, or consul lock
+			default:
+				if err := u.Consul.DeleteLock(ctx, r.name, lock.Index); err != nil {
+					return fmt.Errorf("the lock of the removed address %s remains: %w", r.name, err)
+				}
+			}
+		}
+		return nil
+	})
+}

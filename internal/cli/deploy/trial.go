@@ -1,0 +1,153 @@
+package deploy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+const (
+	// readyTime is how long an agent may take from its start until it is ready. It covers three checks of the printed job, as in a revert.
+	readyTime = 15 * time.Second
+	// publishTime is how long the result of a check may take to reach the member key.
+	publishTime = 300 * time.Millisecond
+)
+
+// limits are the times of a trial.
+type limits struct {
+	// checks is how long the checks of a new process may take to decide. Until then its member key may show what the previous
+	// process had found, and an owner seems fit without any result.
+	checks time.Duration
+	// verdict is the longest wait for a verdict, from the start of the task.
+	verdict time.Duration
+}
+
+func limitsFor(cfg *config.Config) (l limits) {
+	for _, c := range cfg.Required() {
+		earlierRuns := time.Duration(max(c.Rise, c.Fall)-1) * max(c.Interval, c.Timeout)
+		l.checks = max(l.checks, earlierRuns+c.Timeout+publishTime)
+	}
+	l.verdict = readyTime + l.checks + attachTime(cfg)
+	return l
+}
+
+// attachTime is how long a hook may take to attach an address with bind = false.
+func attachTime(cfg *config.Config) (longest time.Duration) {
+	if !slices.ContainsFunc(cfg.Settings(), func(v config.VIP) bool { return v.Unbound }) {
+		return 0
+	}
+	for _, h := range cfg.Hooks {
+		if slices.Contains(h.On, config.HookAcquired) {
+			longest = max(longest, h.Timeout)
+		}
+	}
+	return longest
+}
+
+// sighting is one look at a new agent.
+type sighting struct {
+	started  bool   // the client has started the task, or has tried to
+	restarts uint64 // of the task
+	ended    bool   // the allocation has failed for good
+	joined   bool   // the member key is that of the new process
+	fault    error  // why the agent is not ready, or can do less than before; nil if nothing is wrong
+}
+
+// trial decides whether the agent of one allocation has passed.
+type trial struct {
+	placed, started, joined time.Time // when each was first seen, by the command's clock
+	restarts                uint64
+	over                    bool
+}
+
+var errUnsteady = errors.New("has an agent that keeps restarting")
+
+// see takes a sighting. It sets over when there is a verdict, and then returns why the agent has failed, or nil.
+//
+// A fault is no verdict before the time is up, because a new agent has several on its way to being ready.
+func (t *trial) see(s sighting, now time.Time, l limits) error {
+	if t.placed.IsZero() {
+		t.placed = now
+	}
+	if s.started && t.started.IsZero() {
+		t.started = now
+	}
+	if !s.joined || s.restarts != t.restarts {
+		t.joined = time.Time{}
+	}
+	t.restarts = s.restarts
+	if s.joined && t.joined.IsZero() {
+		t.joined = now
+	}
+	deadline := t.placed.Add(startLimit)
+	if !t.started.IsZero() {
+		deadline = t.started.Add(l.verdict)
+	}
+	switch {
+	case s.fault == nil && s.joined && now.Sub(t.joined) >= l.checks:
+		t.over = true
+	case s.ended, now.After(deadline):
+		t.over = true
+		return cmp.Or(s.fault, errUnsteady)
+	}
+	return nil
+}
+
+// sameProcess reports whether two member keys may be those of one process. A new one has another session, or notes that it has
+// adopted the old one.
+func sameProcess(a, b kv.Member) bool {
+	return a.Session == b.Session && slices.Equal(a.Adoptions, b.Adoptions)
+}
+
+// loss is an address for which a member is less able than before the update.
+type loss struct {
+	name, why string
+}
+
+func (l loss) Error() string { return fmt.Sprintf("can no longer serve %s: %s", l.name, l.why) }
+
+// losses returns the addresses that a member could take before, and now cannot take, takes only if nobody else can, or fails to serve.
+func losses(before, now *kv.State, was, node string) (lost []loss) {
+	old := before.Members[was]
+	for _, name := range slices.Sorted(maps.Keys(old.VIPs)) {
+		_, contends := now.Members[node].VIPs[name]
+		_, owner := now.Owner(name)
+		switch {
+		case !contends:
+			lost = append(lost, loss{name, cmp.Or(now.WhyIneligible(name, node), whyUnasked(now.Members[node].Pools))})
+		case now.Members[node].Tier(name) > old.Tier(name):
+			lost = append(lost, loss{name, now.WhyUnfit(name, node)})
+		case owner == node && now.WhyFailing(name) != "" && before.WhyFailing(name) == "":
+			lost = append(lost, loss{name, now.WhyFailing(name)})
+		case now.WarningMeans(name, node).Kind == kv.Unattached && before.WhyWarning(name, was) == "":
+			lost = append(lost, loss{name, now.WhyWarning(name, node)})
+		}
+	}
+	return lost
+}
+
+// whyUnasked returns why a member may not even ask for an address of a pool.
+func whyUnasked(p kv.Pools) string {
+	switch {
+	case p.Hidden != nil:
+		return "its ACL token may not read the service " + p.Hidden[0]
+	case p.Ignored != nil:
+		return fmt.Sprintf("it ignores the tag %s: %s", p.Ignored[0].Tag, p.Ignored[0].Reason)
+	}
+	return "its agent does not ask for the address"
+}
+
+// withWayOut adds -force to the reason for a revert, if the operator may have meant what happened. An agent that is not ready
+// is never meant.
+func withWayOut(why error) error {
+	if _, lost := errors.AsType[loss](why); !lost {
+		return why
+	}
+	return fmt.Errorf("%w\nIf that is intended, as for a new check that fails on a database's replicas, add -force", why)
+}
