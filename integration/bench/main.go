@@ -117,11 +117,12 @@ type findings struct {
 	fleets   fleetResults
 	scale    scaleResults
 	pools    poolCosts
+	updates  updateResults
 }
 
 // failed counts the repetitions that could not be measured.
 func (f findings) failed() int {
-	return f.failures.failed() + f.service.failed() + f.tutorial.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed
+	return f.failures.failed() + f.service.failed() + f.tutorial.failed() + f.rest.failed() + f.packets.failed + f.fleets.failed() + f.scale.failed() + f.pools.failed + f.updates.failed()
 }
 
 // measure measures all that the command line names. It goes on after an error.
@@ -140,6 +141,7 @@ func (b *bench) measure(ctx context.Context) findings {
 		fleets:   b.measureFleets(ctx),
 		scale:    b.measureScale(ctx),
 		pools:    b.measurePools(ctx),
+		updates:  b.measureUpdates(ctx),
 	}
 }
 

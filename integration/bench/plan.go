@@ -88,7 +88,7 @@ func (o options) measured() map[peer]bool {
 			found[c.peer] = true
 		}
 	}
-	if o.measuresPools() {
+	if o.measuresPools() || o.updatePlan() != nil {
 		found[standard] = true
 	}
 	return found

@@ -59,7 +59,7 @@ func TestEverythingFailsWhenTheTimeIsOver(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	found := (&bench{options: everything}).measure(ctx)
-	want := len(everything.fleetPlan()) + len(everything.scalePlan()) + 3*len(everything.restPlan()) + 2 // the packets and the pool
+	want := len(everything.fleetPlan()) + len(everything.updatePlan()) + len(everything.scalePlan()) + 3*len(everything.restPlan()) + 2 // the packets and the pool
 	for _, n := range planned(everything) {
 		want += n
 	}

@@ -8,7 +8,7 @@ import (
 // report returns the complete page in Markdown.
 func report(m machine, o options, found findings) string {
 	page := intro + found.failures.section() + found.serviceSection() + found.tutorialSection() + found.hostSection() +
-		found.fleets.section() + found.scale.section() + found.pools.section()
+		found.fleets.section() + found.scale.section() + found.pools.section() + found.updates.section()
 	var runs string
 	for _, s := range sections {
 		if s.in(page) != "" {

@@ -21,10 +21,11 @@ var (
 	fleetSection    = section{"fleet", "Many hosts"}
 	scaleSection    = section{"scale", "Thousands of addresses"}
 	poolSection     = section{"pool", "Cost of a pool"}
+	updateSection   = section{"update", "An update under Nomad"}
 	labSection      = section{title: "The lab"}
 
 	// sections are those with figures, in the order of the page.
-	sections = []section{failuresSection, serviceSection, tutorialSection, hostSection, fleetSection, scaleSection, poolSection}
+	sections = []section{failuresSection, serviceSection, tutorialSection, hostSection, fleetSection, scaleSection, poolSection, updateSection}
 )
 
 // headingMark begins every section of the page.

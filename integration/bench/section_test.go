@@ -10,13 +10,14 @@ import (
 
 func TestSectionsLimitThePlan(t *testing.T) {
 	o := everything
-	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,service,tutorial,host,fleet,scale,pool`)
+	require.ErrorContains(t, o.sections.Set("hosts"), `"hosts" is none of failures,service,tutorial,host,fleet,scale,pool,update`)
 	require.NoError(t, o.sections.Set("host"))
 	require.Empty(t, planned(o))
 	require.Empty(t, o.servicePlan())
 	require.Empty(t, o.fleetPlan())
 	require.Empty(t, o.scalePlan())
 	require.False(t, o.measuresPools())
+	require.Empty(t, o.updatePlan())
 	require.Equal(t, everything.restPlan(), o.restPlan())
 	require.Equal(t, everything.packetPlan(), o.packetPlan())
 }
