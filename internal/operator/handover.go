@@ -24,16 +24,13 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	if err := t.agreed(s); err != nil {
 		return Outcome{}, err
 	}
-	returns := s.HandsBack
-	if to == "" { // only an operator can know that a node's hook has been repaired
-		returns = s.Yields
-	}
+	named := to != ""
 	to, err = t.destination(s, to)
 	if err != nil {
 		return Outcome{}, err
 	}
-	if best, ok := s.BestPlaced(t.vip, to); ok && s.WhyWarning(t.vip, to) != "" && returns(t.vip, to, best.Node) {
-		return Outcome{}, fmt.Errorf("%s has a warning for %s, and without a pin would hand it to %s at once: %s", to, t.vip, best.Node, s.WhyWarning(t.vip, to))
+	if err := whyWarnedAgainst(s, t.vip, to, named); err != nil {
+		return Outcome{}, err
 	}
 	c, vip := begin(s, t), t.vip
 	s, err = o.prepareHandOver(ctx, s, t, to)
@@ -60,6 +57,20 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 		return Outcome{}, failed
 	}
 	return out, err
+}
+
+// whyWarnedAgainst returns why a node's warning rules a move out, or nil. named says that the operator has chosen the node.
+func whyWarnedAgainst(s *kv.State, vip, to string, named bool) error {
+	warning := s.WhyWarning(vip, to)
+	switch best, other := s.BestPlaced(vip, to); {
+	case warning == "" || !other || !s.Yields(vip, to, best.Node):
+		return nil
+	case s.HandsBack(vip, to, best.Node):
+		return fmt.Errorf("%s has a warning for %s, and without a pin would hand it to %s at once: %s", to, vip, best.Node, warning)
+	case !named: // only the operator can know that the hook has been repaired
+		return fmt.Errorf("%s has a warning for %s: %s; to let it try again, add -to=%s", to, vip, warning, to)
+	}
+	return nil
 }
 
 // awaitAttached ends a move to the node that has the address in s already. It waits only if that node's hooks are still at work.

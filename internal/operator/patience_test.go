@@ -101,7 +101,7 @@ func TestOnlyANamedNodeTriesItsHookAgain(t *testing.T) {
 		f.hold("h1")
 		f.giveUp("h2")
 		_, err := o.HandOver(ctx, vip, "")
-		require.ErrorContains(t, err, "h2 has a warning for "+vip)
+		require.ErrorContains(t, err, "h2 has a warning for "+vip+": hook a: 500; to let it try again, add -to=h2")
 		after(time.Second, func() { f.hold("h2") })
 		_, err = o.HandOver(ctx, vip, "h2")
 		require.NoError(t, err)

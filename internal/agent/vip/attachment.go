@@ -104,6 +104,9 @@ func (a *attachment) pending() bool {
 	return hooked && (a.current == nil || !a.current.attached)
 }
 
+// warning returns why other hosts should go first for the address or its group, or nil. It outlasts the hold.
+func (a *attachment) warning() error { return a.warnings.of(a.config()) }
+
 // err returns why the hook fails, or nil.
 func (a *attachment) err() error {
 	a.mu.Lock()
