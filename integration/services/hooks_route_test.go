@@ -57,11 +57,11 @@ func routeOfTwoAddresses(t *testing.T) {
 	p = s.Replace(p, syscall.SIGKILL, start)
 	s.Await(scene.Logs(p, "a hook has run", 2))
 
-	for i, vip := range vips {
-		s.CLI.Succeed(h, "release", "-hold", vip.String())
-		s.Holds(routedFrom(s, h, vips[1-i]))
-		s.CLI.Succeed(h, "unpin", vip.String())
-		s.Await(routedFrom(s, h, vip))
+	for range 2 { // in the second round, the address that leaves is certain to have added its route last
+		s.CLI.Succeed(h, "release", "-hold", vips[0].String())
+		s.Holds(routedFrom(s, h, vips[1]))
+		s.CLI.Succeed(h, "unpin", vips[0].String())
+		s.Await(routedFrom(s, h, vips[0]))
 	}
 }
 
