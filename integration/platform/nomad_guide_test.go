@@ -68,7 +68,7 @@ func TestNomadGuide(t *testing.T) {
 	r.allContend()
 	r.Await(r.prints(first, "nomad alloc exec -job consul-vip consul-vip status -token-file="+tokenFile, `10.77.0.100 +held .* h1:100 h2:100 h3:100`))
 	r.Await(r.prints(first, "nomad service info consul-vip", `(?s)(10\.77\.0\.1\d:\d+.*){3}`))
-	r.Await(r.prints(first, "nomad alloc logs -stderr -job consul-vip", `only Nomad's Task API answers.*NOMAD_TOKEN`))
+	r.Await(r.prints(first, "nomad alloc logs -stderr -job consul-vip", `only Nomad's Task API answers.*NOMAD_ADDR`))
 	r.followsStatus(r.systems[1])
 	// doctor goes by the job's token and certificates.
 	r.Regexp(`(?s)(ok +checks +this host passes web.*ok +acl.*){3}`, r.administers("set +e\n"+r.page.next("for node")+"true"))
