@@ -8,10 +8,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 )
 
-// Up to 0.15.0, some facts stood in Consul only as English text. This file turns such text into the fields that it lacks, at the
+// What releases up to 0.15.0 have stored has some facts only as English text. This file turns such text into the missing fields, at the
 // moment of decoding. No other code decides by a sentence. Its texts are those of the old releases, and never change.
-
-// Part 1 stays for good, because it serves stored data.
 
 // storedFacts are the reasons in records and the details in journals, by their beginnings.
 var storedFacts = map[string]cause.Fact{
@@ -55,7 +53,7 @@ var storedCauses = map[string]cause.Cause{
 	"its service has left this node": cause.ServiceLeft,
 }
 
-// addStoredFacts adds what a record lacks. An agent of 0.15.0 also drops the facts of a record that it rewrites.
+// addStoredFacts adds what a record lacks.
 func (r *Record) addStoredFacts() {
 	r.Cause, r.Fact = cmp.Or(r.Cause, string(storedCauses[r.Reason])), StoredFact(r.Fact, r.Reason)
 	if r.Moved != nil {
@@ -86,33 +84,10 @@ func storedMeaning(reason string) Meaning {
 	if strings.HasPrefix(reason, "no such interface") {
 		return Meaning{Kind: NoInterface}
 	}
-	return livingMeaning(reason)
+	return Meaning{}
 }
 
-// StoredDeclined returns [Meaning].Declined for the result of a check that was stored or sent without it.
+// StoredDeclined returns [Meaning].Declined for the result of a check that was stored without it.
 func StoredDeclined(result string) bool {
 	return strings.HasPrefix(result, "status 503") || strings.HasPrefix(result, "exit status")
-}
-
-// Part 2 serves only running agents of 0.15.0. It goes with the release after 0.16.0, and so does the use of StoredDeclined
-// for their sockets.
-
-var checkResult = regexp.MustCompile(`^check (\S+): (.*)`)
-
-// livingMeaning knows the reasons that matter only while their member runs.
-func livingMeaning(reason string) Meaning {
-	if mac, blocks := strings.CutPrefix(reason, "another machine answers for the address, with the MAC "); blocks {
-		return Meaning{Kind: Stranger, MAC: mac}
-	}
-	var m Meaning
-	if check := checkResult.FindStringSubmatch(reason); check != nil {
-		m.Check, m.Result = check[1], check[2]
-	} else if !strings.HasPrefix(reason, "its service is not healthy") {
-		return Meaning{}
-	}
-	if strings.HasSuffix(reason, "has not run yet") {
-		return Meaning{Kind: NoResult, Check: m.Check}
-	}
-	m.Kind, m.Declined = NotPassing, StoredDeclined(m.Result)
-	return m
 }

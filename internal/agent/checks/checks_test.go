@@ -37,7 +37,6 @@ func TestWhichAddressesNeedConsul(t *testing.T) {
 	}
 }
 
-// Agents of 0.15.0 read the sentence, so it must not change yet.
 func TestWhatOtherMembersLearnOfACheck(t *testing.T) {
 	for sentence, tt := range map[string]struct {
 		state health.State
