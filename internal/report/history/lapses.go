@@ -74,7 +74,7 @@ func (ls *lapses) note(b *batch, now time.Time) (added bool, next time.Duration)
 		}
 		like := likeness{kind: lapsed, why: because(cause.Unknown, detailLapsed), unlocked: l.unlocked}
 		if l.late {
-			like.detail = detailLapsedBefore
+			like.Detail = detailLapsedBefore
 		}
 		b.add(like, particulars{addr: addr, index: l.index}, l.since)
 		l.noted, added = true, true
