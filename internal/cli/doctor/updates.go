@@ -9,7 +9,7 @@ import (
 
 // taskUpdates decides whether the agent can tell an update of its job from a stop.
 type taskUpdates struct {
-	status.NomadAccess
+	nomad.Access
 	version nomad.Version // of the nomad on PATH; nil if it is unknown or does not matter
 }
 
@@ -24,7 +24,7 @@ func readUpdates(ctx context.Context, socket string) *taskUpdates {
 	if err != nil {
 		return nil
 	}
-	u := &taskUpdates{NomadAccess: access}
+	u := &taskUpdates{Access: access}
 	if u.TaskAPI && !u.HTTP {
 		run, cancel := context.WithTimeout(ctx, nomadTimeout)
 		defer cancel()

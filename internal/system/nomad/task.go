@@ -91,11 +91,12 @@ func (t trial) needs() string {
 	return missing(t.byHTTP)
 }
 
-// Access says in which ways this process can read its allocation.
+// Access says in which ways this process can read its allocation. The agent's socket serves it as JSON.
 type Access struct {
-	TaskAPI, HTTP bool
-	Outage        bool   // Nomad's servers have not answered, so a way may be open all the same
-	Needs         string // for people: what the job lacks, unless HTTP is true
+	TaskAPI bool   `json:"task_api"`
+	HTTP    bool   `json:"http"`
+	Outage  bool   `json:"outage"`          // Nomad's servers have not answered, so a way may be open all the same
+	Needs   string `json:"needs,omitempty"` // for people: what the job lacks, unless HTTP is true
 }
 
 // Try tries both ways of [Restarts]. It returns within two seconds.
