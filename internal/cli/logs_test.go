@@ -14,8 +14,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/consul-vip/consul-vip/internal/cli/doctor"
 )
 
 // loggers are the packages whose lines the agent logs.
@@ -37,7 +35,7 @@ func TestLogLinesAreDocumented(t *testing.T) {
 			rows = append(rows, strings.Trim(text, "`"))
 		}
 	}
-	lines := doctor.Warnings()
+	lines := doctorWarnings(t)
 	for _, dir := range loggers {
 		lines = append(lines, logged(t, dir)...)
 	}
@@ -50,6 +48,26 @@ func TestLogLinesAreDocumented(t *testing.T) {
 		there := func(line string) bool { return strings.HasPrefix(line, row) || strings.HasSuffix(row, line) }
 		assert.True(t, row == "vip" || row == "state" || slices.ContainsFunc(lines, there), "nothing logs %q", row)
 	}
+}
+
+// doctorWarnings returns the messages that doctor.Warn can log. They are the last column of its table of checks.
+func doctorWarnings(t *testing.T) (messages []string) {
+	t.Helper()
+	parsed, err := parser.ParseFile(token.NewFileSet(), "doctor/doctor.go", nil, 0)
+	require.NoError(t, err)
+	for node := range ast.Preorder(parsed) {
+		table, ok := node.(*ast.ValueSpec)
+		if !ok || table.Names[0].Name != "checks" {
+			continue
+		}
+		for _, row := range table.Values[0].(*ast.CompositeLit).Elts {
+			columns := row.(*ast.CompositeLit).Elts
+			if message := constant(columns[len(columns)-1]); message != "" {
+				messages = append(messages, message)
+			}
+		}
+	}
+	return messages
 }
 
 // logged returns the messages of the levels info, warn and error in a package, and the

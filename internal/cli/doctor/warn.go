@@ -52,13 +52,3 @@ func warn(log hclog.Logger, f *Facts, logged map[string]bool) {
 		}
 	}
 }
-
-// Warnings returns the messages that [Warn] can log.
-func Warnings() (messages []string) {
-	for _, c := range checks {
-		if c.warning != "" {
-			messages = append(messages, c.warning)
-		}
-	}
-	return messages
-}
