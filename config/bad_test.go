@@ -250,7 +250,7 @@ func vipBlock(addr string) string { return `vip "` + addr + `" {}` }
 func TestParseBad(t *testing.T) {
 	for _, tt := range badSources {
 		t.Run(tt.name, func(t *testing.T) {
-			cfg, err := config.Parse("test.hcl", []byte(tt.src))
+			cfg, err := config.LoadText("test.hcl", []byte(tt.src))
 			require.Nil(t, cfg)
 			var problems *config.Error
 			require.ErrorAs(t, err, &problems)
@@ -274,7 +274,7 @@ func TestSyntaxErrorIsTheOnlyProblem(t *testing.T) {
 		hook + check + "}\n" + vip,
 		vip + hook + check + "log_level =\n",
 	} {
-		_, err := config.Parse("test.hcl", []byte(src))
+		_, err := config.LoadText("test.hcl", []byte(src))
 		var problems *config.Error
 		require.ErrorAs(t, err, &problems)
 		require.Len(t, problems.Diagnostics, 1, "%v", err)
@@ -292,10 +292,10 @@ func TestSecretsAreNotQuoted(t *testing.T) {
 		inTCP(`header = { Authorization = "Bearer c0ffee", X-Token = "c0ffee" }`),
 		inTCP(`header = { X-Api-Key = "c0ffee", Cookie = "token=c0ffee" }`),
 	} {
-		_, err := config.Parse("test.hcl", []byte(src))
+		_, err := config.LoadText("test.hcl", []byte(src))
 		require.ErrorContains(t, err, "***", "the line is shown")
 		require.NotContains(t, err.Error(), "c0ffee")
 	}
-	_, err := config.Parse("test.hcl", []byte("consul {\n  token_file = \"/file\" 1\n}"))
+	_, err := config.LoadText("test.hcl", []byte("consul {\n  token_file = \"/file\" 1\n}"))
 	require.ErrorContains(t, err, "/file", "a file name is not a secret")
 }

@@ -302,7 +302,7 @@ func TestParseGood(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			want := defaults("10.77.0.100/32")
 			tt.want(want)
-			got, err := config.Parse("test.hcl", []byte(tt.src))
+			got, err := config.LoadText("test.hcl", []byte(tt.src))
 			require.NoError(t, err)
 			require.Equal(t, want, got)
 		})
@@ -315,7 +315,7 @@ func TestAgentAddresses(t *testing.T) {
 		"http://127.0.0.1:8500", "https://consul.example.com", "https://example.com:8501/consul", "unix:///run/consul.sock",
 	} {
 		t.Run(addr, func(t *testing.T) {
-			cfg, err := config.Parse("test.hcl", []byte(`consul { address = "`+addr+`" }
+			cfg, err := config.LoadText("test.hcl", []byte(`consul { address = "`+addr+`" }
 				vip "10.77.0.100" {}`))
 			require.NoError(t, err)
 			require.Equal(t, addr, cfg.Consul.Address)
@@ -379,10 +379,10 @@ func TestLoadReportsUnreadableEntries(t *testing.T) {
 
 // A file that is not a configuration must not flood the terminal.
 func TestParseOtherFiles(t *testing.T) {
-	_, err := config.Parse("consul-vip", []byte("\x7fELF\x02\x01\xff"))
+	_, err := config.LoadText("consul-vip", []byte("\x7fELF\x02\x01\xff"))
 	require.ErrorContains(t, err, "consul-vip:1:7: Error: Invalid character encoding")
 
-	_, err = config.Parse("vips.hcl", []byte(strings.Repeat("vip \"10.77.0.100\" {}\n", 61)))
+	_, err = config.LoadText("vips.hcl", []byte(strings.Repeat("vip \"10.77.0.100\" {}\n", 61)))
 	require.ErrorContains(t, err, "the configuration has 60 problems\n")
 	require.ErrorContains(t, err, "\nvips.hcl:51:5: ")
 	require.NotContains(t, err.Error(), "\nvips.hcl:52:5: ")

@@ -97,7 +97,7 @@ func TestBadGroups(t *testing.T) {
 		{"hook of a group twice", hook(`["web", "web"]`), "2:10", "listed twice"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			_, err := config.Parse("test.hcl", []byte(tt.src))
+			_, err := config.LoadText("test.hcl", []byte(tt.src))
 			var problems *config.Error
 			require.ErrorAs(t, err, &problems)
 			require.ErrorContains(t, err, "the configuration has 1 problem\n\ntest.hcl:"+tt.at+": Error: ")

@@ -78,18 +78,6 @@ func LoadConsul(environ []string) (Consul, error) {
 	return consul, new(sources).problems(c.diags)
 }
 
-// Parse reads a complete configuration from src. Only error texts use the filename. Any
-// error is an *Error.
-func Parse(filename string, src []byte) (*Config, error) {
-	s := newSources(nil, ofThisProcess)
-	text, err := textfile.ReadAll(bytes.NewReader(src), maxSize)
-	if err != nil {
-		err = fmt.Errorf("%s: %w", filename, err)
-	}
-	s.addText(filename, text, err)
-	return s.config()
-}
-
 // sources collects the files of one configuration and their problems.
 type sources struct {
 	environ []string

@@ -9,7 +9,7 @@ import (
 
 func TestNamesOfServices(t *testing.T) {
 	valid := func(format, name string) bool {
-		_, err := Parse("test.hcl", fmt.Appendf(nil, format+"\nvip \"10.77.0.100\" {}", name))
+		_, err := LoadText("test.hcl", fmt.Appendf(nil, format+"\nvip \"10.77.0.100\" {}", name))
 		return err == nil
 	}
 	for name, want := range map[string]struct{ foreign, own bool }{

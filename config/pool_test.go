@@ -11,7 +11,7 @@ import (
 )
 
 func TestPool(t *testing.T) {
-	cfg, err := Parse("c.hcl", []byte(`
+	cfg, err := LoadText("c.hcl", []byte(`
 check "uplink" { tcp = "127.0.0.1:1" }
 check "unused" { service = "unused" }
 hook "log" {
@@ -53,9 +53,9 @@ pool "public" {
 }
 
 func TestPoolInJSONAndInTheEnvironment(t *testing.T) {
-	want, err := Parse("c.hcl", []byte("pool \"default\" {\naddresses = [\"10.0.0.8/29\", \"fd77::1\"]\npriority = 7\nannounce { interval = \"5s\" }\n}"))
+	want, err := LoadText("c.hcl", []byte("pool \"default\" {\naddresses = [\"10.0.0.8/29\", \"fd77::1\"]\npriority = 7\nannounce { interval = \"5s\" }\n}"))
 	require.NoError(t, err)
-	got, err := Parse("c.json", []byte(`{"pool": {"default": {"addresses": ["10.0.0.8/29", "fd77::1"], "priority": 7, "announce": {"interval": "5s"}}}}`))
+	got, err := LoadText("c.json", []byte(`{"pool": {"default": {"addresses": ["10.0.0.8/29", "fd77::1"], "priority": 7, "announce": {"interval": "5s"}}}}`))
 	require.NoError(t, err)
 	assert.Equal(t, want, got)
 	got, err = Load([]string{PoolVariable + "=10.0.0.8/29, fd77::1,", "CONSUL_VIP_VIP_PRIORITY=7", "CONSUL_VIP_VIP_ANNOUNCE_INTERVAL=5s"})
@@ -92,7 +92,7 @@ func TestBadPools(t *testing.T) {
 
 		with(`"10.0.0.0/24"`) + `pool "q" { addresses = ["10.0.0.255-10.0.1.9"] }`: `10.0.0.255 is already in the pool "p" at c.hcl:1`,
 	} {
-		_, err := Parse("c.hcl", []byte(text))
+		_, err := LoadText("c.hcl", []byte(text))
 		assert.ErrorContains(t, err, want, text)
 	}
 }

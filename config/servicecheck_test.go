@@ -38,7 +38,7 @@ func TestACheckRefusesTheKeysOfOtherKinds(t *testing.T) {
 		if slices.Contains(applies, key) {
 			continue
 		}
-		_, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\ntcp = \"127.0.0.1:80\"\n%s = \"x\"\n}", key))
+		_, err := LoadText("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\ntcp = \"127.0.0.1:80\"\n%s = \"x\"\n}", key))
 		assert.Regexp(t, "applies only to a check with (http|command)|already sets", fmt.Sprint(err), "%s is missing from onlyWith or from oneTarget", key)
 	}
 }
@@ -62,7 +62,7 @@ func TestTimesOfACheck(t *testing.T) {
 		`service = "web"`:                       {time.Second, 900 * ms, 0, 1, 1},
 		`command = ["true"]`:                    {time.Second, 900 * ms, 0, 3, 2},
 	} {
-		cfg, err := Parse("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\n%s\n}", strings.ReplaceAll(keys, ";", "\n")))
+		cfg, err := LoadText("test.hcl", fmt.Appendf(nil, "vip \"10.77.0.100\" {}\ncheck \"a\" {\n%s\n}", strings.ReplaceAll(keys, ";", "\n")))
 		require.NoError(t, err)
 		c := cfg.Checks[0]
 		assert.Equal(t, want, times{c.Interval, c.Timeout, c.Retry, c.Rise, c.Fall}, keys)

@@ -22,7 +22,7 @@ func poolOf(addresses string) string { return "pool \"p\" {\n  addresses = " + a
 // errorText returns the error of a configuration in one line.
 func errorText(t *testing.T, src string) string {
 	t.Helper()
-	_, err := config.Parse("test.hcl", []byte(src))
+	_, err := config.LoadText("test.hcl", []byte(src))
 	require.Error(t, err, src)
 	return strings.Join(strings.Fields(err.Error()), " ")
 }
@@ -48,7 +48,7 @@ func TestWideRange(t *testing.T) {
 		"10.0.0.0/16": 0, "10.0.255.10-10.1.0.20": 0, "fd77::/64": 0,
 		"10.0.0.0/15": 1, "10.0.0.10-10.1.0.20": 1, "fd77::/63": 1, "fd77::100-fd78::1ff": 1,
 	} {
-		cfg, err := config.Parse("test.hcl", []byte(poolOf(`["`+text+`"]`)))
+		cfg, err := config.LoadText("test.hcl", []byte(poolOf(`["`+text+`"]`)))
 		require.NoError(t, err)
 		assert.Len(t, cfg.Warnings, warnings, text)
 	}
@@ -105,7 +105,7 @@ func TestInvisibleCharacters(t *testing.T) {
 			"~vip~\"10.77.0.100\"~{~\n~priority~=~10~\n}~\ncheck \"c\" { command = [\"a\", \"b~c\"] }",
 			`~{~"vip":~{"10.77.0.100": {"priority":~10~}}, "check": {"c": {"command": ["a", "b~c"]}}}~`,
 		} {
-			cfg, err := config.Parse("test.hcl", []byte(strings.ReplaceAll(src, "~", blank)))
+			cfg, err := config.LoadText("test.hcl", []byte(strings.ReplaceAll(src, "~", blank)))
 			require.NoError(t, err, "%+q in %s", blank, src)
 			assert.Equal(t, 10, cfg.VIPs[0].Priority)
 			assert.Equal(t, "b"+blank+"c", cfg.Checks[0].Command[1], "a string keeps it")
@@ -157,7 +157,7 @@ func TestWorkIsLinear(t *testing.T) {
 			src := []byte(shape(n))
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			_, _ = config.Parse("test.hcl", src)
+			_, _ = config.LoadText("test.hcl", src)
 			runtime.ReadMemStats(&after)
 			return float64(after.TotalAlloc - before.TotalAlloc)
 		}

@@ -29,11 +29,11 @@ func TestUsers(t *testing.T) {
 	for value, want := range map[string]string{
 		`"web"`: "web", `"Web:adm"`: "Web:adm", `1000`: "1000", `"1000:100"`: "1000:100", `" web "`: "web", `"first.last@example.com"`: "first.last@example.com",
 	} {
-		cfg, err := Parse("test.hcl", withUser(value))
+		cfg, err := LoadText("test.hcl", withUser(value))
 		require.NoError(t, err, value)
 		assert.Equal(t, []UserBlock{{`check "a"`, want}, {`hook "b"`, want}}, cfg.Users(), value)
 	}
-	cfg, err := Parse("test.hcl", withUser("null"))
+	cfg, err := LoadText("test.hcl", withUser("null"))
 	require.NoError(t, err)
 	assert.Empty(t, cfg.Users())
 }
@@ -41,7 +41,7 @@ func TestUsers(t *testing.T) {
 // An empty value, as from a template, must not leave the program to root.
 func TestInvalidUsers(t *testing.T) {
 	for _, value := range []string{`""`, `" "`, `"web adm"`, `"web:"`, `":adm"`, `"web:adm:docker"`, `"web\nroot"`} {
-		_, err := Parse("test.hcl", withUser(value))
+		_, err := LoadText("test.hcl", withUser(value))
 		assert.ErrorContains(t, err, `Write "USER" or "USER:GROUP"`, value)
 	}
 }

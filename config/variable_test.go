@@ -109,7 +109,7 @@ func TestVariables(t *testing.T) {
 func TestParseReadsNoVariables(t *testing.T) {
 	t.Setenv("CONSUL_VIP_LOG_LEVEL", "nonsense")
 	t.Setenv("CONSUL_VIP_NONSENSE", "1")
-	got, err := config.Parse("test.hcl", []byte(`vip "10.77.0.100" {}`))
+	got, err := config.LoadText("test.hcl", []byte(`vip "10.77.0.100" {}`))
 	require.NoError(t, err)
 	require.Equal(t, defaults("10.77.0.100/32"), got)
 }

@@ -34,7 +34,7 @@ func TestWarnings(t *testing.T) {
 		{"check_ttl near session_ttl", inConsul(`check_ttl = "27s"`), "2:13", "Raise session_ttl or lower check_ttl."},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			cfg, err := config.Parse("test.hcl", []byte(tt.src))
+			cfg, err := config.LoadText("test.hcl", []byte(tt.src))
 			require.NoError(t, err)
 			require.Len(t, cfg.Warnings, 1)
 			require.Equal(t, "test.hcl:"+tt.at, cfg.Warnings[0].Position)
@@ -59,20 +59,20 @@ func TestWarningsOfVariables(t *testing.T) {
 }
 
 func TestErrorHasNoWarnings(t *testing.T) {
-	_, err := config.Parse("test.hcl", []byte(inVIP("preempt_delay = \"20s\"\npriority = -1")))
+	_, err := config.LoadText("test.hcl", []byte(inVIP("preempt_delay = \"20s\"\npriority = -1")))
 	require.ErrorContains(t, err, "the configuration has 1 problem\n\ntest.hcl:3:12: Error: Invalid priority")
 }
 
 // An address that is not bound has no lifetime for check_ttl to follow.
 func TestCheckTTLIgnoresUnboundAddresses(t *testing.T) {
-	cfg, err := config.Parse("test.hcl", []byte(inVIP("bind = false\ndead_man = \"2s\"")))
+	cfg, err := config.LoadText("test.hcl", []byte(inVIP("bind = false\ndead_man = \"2s\"")))
 	require.NoError(t, err)
 	require.Equal(t, config.DefaultCheckTTL, cfg.Consul.CheckTTL)
 }
 
 func TestNomadMayChooseAFloatingAddress(t *testing.T) {
 	t.Setenv("NOMAD_ADDR_http", "10.77.0.100:20000")
-	cfg, err := config.Parse("job.hcl", []byte(atTop(`http { address = env("NOMAD_ADDR_http") }`)))
+	cfg, err := config.LoadText("job.hcl", []byte(atTop(`http { address = env("NOMAD_ADDR_http") }`)))
 	require.NoError(t, err)
 	require.Len(t, cfg.Warnings, 1)
 	require.Contains(t, cfg.Warnings[0].Detail, "10.77.0.100 is a floating address")
@@ -102,7 +102,7 @@ func TestValuesThatAreTakenLiterally(t *testing.T) {
 		},
 	} {
 		for _, keys := range checks {
-			cfg, err := config.Parse("test.hcl", []byte("check \"a\" {\n"+keys+"\n}\n"+inVIP(`require = ["a"]`)))
+			cfg, err := config.LoadText("test.hcl", []byte("check \"a\" {\n"+keys+"\n}\n"+inVIP(`require = ["a"]`)))
 			require.NoError(t, err, keys)
 			got := ""
 			for _, w := range cfg.Warnings {
@@ -132,7 +132,7 @@ func TestHookVariableInAnArgument(t *testing.T) {
 		`"logger", "it costs $5 at $SHOP"`:                             "",
 	} {
 		command = strings.ReplaceAll(command, "VAR", "CONSUL_VIP_HOOK_ADDRESS")
-		cfg, err := config.Parse("test.hcl", []byte(atTop("hook \"a\" {\non = [\"acquired\"]\ncommand = ["+command+"]\n}")))
+		cfg, err := config.LoadText("test.hcl", []byte(atTop("hook \"a\" {\non = [\"acquired\"]\ncommand = ["+command+"]\n}")))
 		require.NoError(t, err)
 		if element == "" {
 			require.Empty(t, cfg.Warnings, command)
@@ -166,7 +166,7 @@ func TestHookThatNeverGetsStandby(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			hook := "hook \"a\" {\non = [\"standby\", \"released\"]\ncommand = [\"a\"]\n" + test.key + "\n}\n"
-			cfg, err := config.Parse("test.hcl", []byte(hook+test.blocks))
+			cfg, err := config.LoadText("test.hcl", []byte(hook+test.blocks))
 			require.NoError(t, err)
 			if !test.warns {
 				require.Empty(t, cfg.Warnings)

@@ -13,7 +13,7 @@ import (
 func TestTutorialHasTheSettingsOfItsFile(t *testing.T) {
 	// settings returns the address's and the HTTP check's, without names and URL.
 	settings := func(text []byte) (config.VIP, config.Check) {
-		cfg, err := config.Parse("vip.hcl", text)
+		cfg, err := config.Texts{"vip.hcl": text}.Load(nil, "vip.hcl")
 		require.NoError(t, err)
 		v, check := cfg.VIPs[0], cfg.Checks[slices.IndexFunc(cfg.Checks, func(c config.Check) bool { return c.HTTP != "" })]
 		v.Require, check.Name, check.HTTP = nil, "", ""

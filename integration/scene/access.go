@@ -75,7 +75,7 @@ func (s *Access) WithTokenFile(token string) (c Config, path string) {
 // HostPolicy returns the policy of a host's agent that has the default settings, and neither checks nor pools.
 func HostPolicy(t *testing.T, h *lab.Host) string {
 	t.Helper()
-	cfg, err := config.Parse("vip.hcl", []byte(`vip "10.77.0.100" {}`))
+	cfg, err := config.Texts{"vip.hcl": []byte(`vip "10.77.0.100" {}`)}.Load(nil, "vip.hcl")
 	require.NoError(t, err)
 	return policy.Text(cfg, h.Name)
 }

@@ -18,7 +18,7 @@ vip "10.0.0.1" { interface = "` + ifname + `" }
 `)
 
 func mustParse(text string) *config.Config {
-	cfg, err := config.Parse("shipped.hcl", []byte(text))
+	cfg, err := config.Texts{"shipped.hcl": []byte(text)}.Load(nil, "shipped.hcl")
 	if err != nil {
 		panic(err)
 	}

@@ -13,7 +13,7 @@ import (
 
 func TestReloadNeedsTheInterfaceOfANewPool(t *testing.T) {
 	load := func(text string) *config.Config {
-		cfg, err := config.Parse("c.hcl", []byte(`vip "10.0.0.1" {}`+"\n"+text))
+		cfg, err := config.Texts{"c.hcl": []byte(`vip "10.0.0.1" {}` + "\n" + text)}.Load(nil, "c.hcl")
 		require.NoError(t, err)
 		return cfg
 	}

@@ -345,14 +345,14 @@ func TestInterfaceIsDeletedAfterAReload(t *testing.T) {
 // A killed owner's address must stay bound until its lock is free. That depends on the running check_ttl, which a reload
 // cannot change.
 func TestReloadRaisesDeadManForTheRunningCheckTTL(t *testing.T) {
-	from, err := config.Parse("from.hcl", []byte(`
+	from, err := config.Texts{"from.hcl": []byte(`
 		consul {
 			session_ttl = "2m"
 			check_ttl   = "1m"
 		}
-		vip "10.0.0.1" { dead_man = "62s" }`))
+		vip "10.0.0.1" { dead_man = "62s" }`)}.Load(nil, "from.hcl")
 	require.NoError(t, err)
-	to, err := config.Parse("to.hcl", []byte(`vip "10.0.0.1" {}`))
+	to, err := config.Texts{"to.hcl": []byte(`vip "10.0.0.1" {}`)}.Load(nil, "to.hcl")
 	require.NoError(t, err)
 	p := newPlan(from, to)
 	assert.Equal(t, 62*time.Second, p.cfg.VIPs[0].DeadMan)
@@ -362,7 +362,7 @@ func TestReloadRaisesDeadManForTheRunningCheckTTL(t *testing.T) {
 
 // A reload accepts a dead_man that is too short for the check_ttl in the same file, because the operator chose both.
 func TestReloadKeepsAShortDeadMan(t *testing.T) {
-	cfg, err := config.Parse("test.hcl", []byte(`vip "10.0.0.1" { dead_man = "3s" }`))
+	cfg, err := config.Texts{"test.hcl": []byte(`vip "10.0.0.1" { dead_man = "3s" }`)}.Load(nil, "test.hcl")
 	require.NoError(t, err)
 	p := newPlan(cfg, cfg)
 	assert.Equal(t, 3*time.Second, p.cfg.VIPs[0].DeadMan)

@@ -97,12 +97,12 @@ func TestMemoryGrowsInSteps(t *testing.T) {
 func TestLineEnds(t *testing.T) {
 	const text = "vip \"10.77.0.1\" {}\n\nhook \"h\" {\n  on = [\"acquired\"]\n  command = [\"sh\", \"-c\", <<EOT\n  true\nEOT\n  ]\n}\n"
 	for name, file := range map[string]string{"LF": text, "CRLF": strings.ReplaceAll(text, "\n", "\r\n"), "mixed": strings.Replace(text, "\n", "\r\n", 3)} {
-		checked, err := config.Parse("vip.hcl", []byte(file))
+		checked, err := config.Texts{"vip.hcl": []byte(file)}.Load(nil, "vip.hcl")
 		require.NoError(t, err)
 		job, _, err := Render(Options{}, nil, written(t, "vip.hcl", file))
 		require.NoError(t, err)
 		for _, pipe := range []string{"\n", "\r\n"} {
-			loaded, err := config.Parse("vip.hcl", []byte(renderedWith(t, job, pipe)[2]))
+			loaded, err := config.Texts{"vip.hcl": []byte(renderedWith(t, job, pipe)[2])}.Load(nil, "vip.hcl")
 			require.NoError(t, err, "%s through %q", name, pipe)
 			assert.Equal(t, checked, loaded, "%s through %q", name, pipe)
 		}

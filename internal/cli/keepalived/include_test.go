@@ -127,7 +127,7 @@ func TestManyAddresses(t *testing.T) {
 	}
 	got, err := Import(text, source(nil))
 	require.NoError(t, err)
-	cfg, err := config.Parse("converted.hcl", got.HCL)
+	cfg, err := config.Texts{"converted.hcl": got.HCL}.Load(nil, "converted.hcl")
 	require.NoError(t, err)
 	assert.Equal(t, 50_000, len(cfg.VIPs))
 }

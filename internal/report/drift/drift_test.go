@@ -21,7 +21,7 @@ check "ens3" { interface = "ens3" }
 
 func parse(t *testing.T, src string) *config.Config {
 	t.Helper()
-	cfg, err := config.Parse("test.hcl", []byte(strings.ReplaceAll(src, "; ", "\n")))
+	cfg, err := config.Texts{"test.hcl": []byte(strings.ReplaceAll(src, "; ", "\n"))}.Load(nil, "test.hcl")
 	require.NoError(t, err)
 	return cfg
 }

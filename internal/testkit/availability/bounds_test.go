@@ -18,9 +18,9 @@ var update = flag.Bool("update", false, "write the table of bounds to docs/inter
 
 // defaults are the settings of three hosts with one address and one check.
 var defaults = func() Settings {
-	cfg, err := config.Parse("", []byte(`
+	cfg, err := config.Texts{"vip.hcl": []byte(`
 		check "web" { tcp = "127.0.0.1:80" }
-		vip "10.77.0.100" { require = ["web"] }`))
+		vip "10.77.0.100" { require = ["web"] }`)}.Load(nil, "vip.hcl")
 	if err != nil {
 		panic(err)
 	}
