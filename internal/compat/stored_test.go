@@ -10,7 +10,7 @@ import (
 )
 
 // storedFormats has a release of each format, the oldest first. testdata/stored/README.md says what was done with each.
-var storedFormats = []string{"a95abac", "6525974", "bc33410", "c1b1038", "e243ec7", "fccf9cb", "cce6d65", "63a47c6"}
+var storedFormats = []string{"a95abac", "6525974", "bc33410", "c1b1038", "e243ec7", "fccf9cb", "cce6d65", "63a47c6", "2396298"}
 
 // firstWithHistory is the format that brought the history, and the commands members and pools.
 const firstWithHistory = 4
@@ -58,7 +58,7 @@ func TestStoredDecisions(t *testing.T) {
 	})
 }
 
-// TestStoredFaults has what only the format 8 has: an IPv6 address that was taken from a dead host, and a contested address.
+// TestStoredFaults has what the format 8 has added: an IPv6 address that was taken from a dead host, and a contested address.
 func TestStoredFaults(t *testing.T) {
 	const stolen, contested = "fd77::186", "10.77.0.187"
 	c := serveStored(t, "63a47c6")

@@ -26,7 +26,7 @@ var retired = regexp.MustCompile(`\.value\.(moves|awaits_bids|skips_idle)$`)
 // TestReleasedFiles opens the files that h1 left at its second planned restart, in the clusters that
 // internal/compat/testdata/stored/README.md describes. These files never change.
 func TestReleasedFiles(t *testing.T) {
-	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7, "63a47c6": 8} {
+	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7, "63a47c6": 8, "2396298": 9} {
 		t.Run(commit, func(t *testing.T) {
 			data, err := os.ReadFile("testdata/" + commit + ".json")
 			require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestReleasedFiles(t *testing.T) {
 				left = append(left, netip.MustParseAddr(vip(n)))
 			}
 			if format >= 8 {
-				left, macs = append(left, netip.MustParseAddr(stolen)), append(macs, "02:00:00:00:02:02")
+				left, macs = append(left, netip.MustParseAddr(fmt.Sprintf("fd77::1%d6", format))), append(macs, "02:00:00:00:02:02")
 			}
 			assert.Equal(t, peer.ParseMACs(macs), peer.MACsOf(keys, "h2"))
 			assert.ElementsMatch(t, left, s.Left)
@@ -87,6 +87,17 @@ func TestReleasedFaults(t *testing.T) {
 	require.Equal(t, kv.RecordContested, record.State)
 	assert.Equal(t, "02:00:00:00:00:28", record.Contested.MAC)
 	assert.Equal(t, 4, record.Contested.Tries)
+}
+
+// TestReleasedMeanings has a member whose key says in a field why it is not fit.
+func TestReleasedMeanings(t *testing.T) {
+	data, err := os.ReadFile("testdata/2396298.json")
+	require.NoError(t, err)
+	s, err := decode(data)
+	require.NoError(t, err)
+
+	want := kv.Meaning{Kind: kv.NotPassing, Check: "web", Result: "Service 'format-9-web' check is critical"}
+	assert.Equal(t, want, s.Keys.UnfitMeans("10.77.0.190", "h3"))
 }
 
 // leavesOf returns each value of a file by its path, also those inside the keys.
