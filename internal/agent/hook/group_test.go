@@ -26,16 +26,19 @@ var (
 
 const bothAddrs = " web 10.77.0.100 fd77::100"
 
-// grouped runs test with the group "web" of vip and vip2. The program "slow" takes 3 s.
+// grouped runs test with the group "web" of vip and vip2. The program "slow" takes 3 s, and "hangs" until it is killed.
 func grouped(t *testing.T, hooks []config.Hook, test func(r *run)) {
 	synctest.Test(t, func(*testing.T) {
 		r := &run{}
-		r.Runner = New(hclog.NewNullLogger(), func(_ context.Context, s command.Spec) command.Result {
+		r.Runner = New(hclog.NewNullLogger(), func(ctx context.Context, s command.Spec) command.Result {
 			r.mu.Lock()
 			r.ran = append(r.ran, strings.Join([]string{value(s.Env, "EVENT"), value(s.Env, "ADDRESS") + value(s.Env, "GROUP"), value(s.Env, "ADDRESSES")}, " "))
 			r.mu.Unlock()
-			if s.Args[0] == "slow" {
+			switch s.Args[0] {
+			case "slow":
 				time.Sleep(3 * time.Second)
+			case "hangs":
+				<-ctx.Done()
 			}
 			return command.Result{}
 		})
@@ -203,5 +206,55 @@ func TestStandbyOfAGroup(t *testing.T) {
 	grouped(t, []config.Hook{ofGroup}, func(r *run) {
 		r.StandBy([]Event{standby(vip2)}) // the other address has no interface
 		assert.Equal(t, []string{"standby web fd77::100"}, r.log())
+	})
+}
+
+// A standby hook of one address may stop the service that the acquired hook of another address or of a group starts.
+func TestOtherHooksWaitForStandby(t *testing.T) {
+	const timeout = 5 * time.Second
+	start := config.Hook{Name: "start", On: all, Command: []string{"start"}, Timeout: time.Second, VIPs: []netip.Addr{vip}, Groups: []string{"web"}}
+	for name, test := range map[string]struct {
+		program string
+		waits   time.Duration
+		last    config.HookEvent
+	}{
+		"a slow hook":             {"slow", 3 * time.Second, config.HookAcquired},
+		"a hook that hangs":       {"hangs", timeout, config.HookAcquired},
+		"the addresses have left": {"slow", 3 * time.Second, config.HookLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			stop := config.Hook{Name: "stop", On: []config.HookEvent{config.HookStandby}, Command: []string{test.program}, Timeout: timeout, VIPs: []netip.Addr{vip2}}
+			grouped(t, []config.Hook{stop, start}, func(r *run) {
+				r.StandBy([]Event{{Kind: config.HookStandby, Address: vip}, {Kind: config.HookStandby, Address: vip2}})
+				assert.Len(t, r.log(), 1)
+				assert.Empty(t, r.each(config.HookAcquired, vip, vip2))
+				if test.last != config.HookAcquired {
+					assert.Empty(t, r.each(test.last, vip, vip2))
+				}
+				time.Sleep(test.waits - time.Millisecond)
+				assert.Empty(t, r.log())
+				time.Sleep(time.Millisecond)
+				assert.ElementsMatch(t, []string{string(test.last) + " 10.77.0.100- -", string(test.last) + bothAddrs}, r.log())
+			})
+		})
+	}
+}
+
+func TestStandbyAfterOtherEvents(t *testing.T) {
+	on := []config.HookEvent{config.HookStandby, config.HookFit, config.HookUnfit}
+	hooks := []config.Hook{{Name: "a", On: on, Command: []string{"a"}, Timeout: 5 * time.Second}}
+	bubble(t, hooks, func(r *run) {
+		r.set(time.Second, nil)
+		r.Post(Event{Kind: config.HookUnfit, Address: vip})
+		r.log()
+		r.Post(Event{Kind: config.HookFit, Address: vip})
+		r.StandBy([]Event{{Kind: config.HookStandby, Address: vip}})
+		time.Sleep(time.Minute)
+		assert.Equal(t, []string{"a fit 0 10.77.0.100", "a standby 0 10.77.0.100"}, r.log())
+	})
+	bubble(t, hooks, func(r *run) {
+		r.serve()
+		r.StandBy([]Event{{Kind: config.HookStandby, Address: vip2}})
+		assert.Empty(t, r.log(), "the host serves another address")
 	})
 }
