@@ -49,6 +49,21 @@ func (m *cachedMember) State() (*kv.State, <-chan struct{}) {
 	return keys, changed
 }
 
+// awaitConsul waits for keys that are not the saved ones. It returns nil if ctx ends first.
+func (m *cachedMember) awaitConsul(ctx context.Context) *kv.State {
+	for {
+		keys, changed := m.member.State()
+		if keys != nil {
+			return keys
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
 // Node returns this instance's name, which may be the saved one.
 func (m *cachedMember) Node() string {
 	if s := m.restored.Load(); s != nil {

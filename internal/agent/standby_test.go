@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"fmt"
 	"net/netip"
 	"testing"
 	"testing/synctest"
@@ -9,9 +8,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/agent/saved"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const standbyHook = `hook "stop" {
@@ -20,12 +18,10 @@ const standbyHook = `hook "stop" {
 }
 `
 
-// readOnlyDisk has the saved state of a previous process in the same boot.
-type readOnlyDisk string
-
-func (d readOnlyDisk) Read() ([]byte, error) { return []byte(d), nil }
-func (readOnlyDisk) Write([]byte) error      { return nil }
-func (readOnlyDisk) Boot() saved.Boot        { return saved.Boot{ID: "b"} }
+// keysWithLock returns keys with the lock of an address. Without a session the lock is free.
+func keysWithLock(addr, node, session string) *kv.State {
+	return &kv.State{Locks: map[string]kv.Lock{addr: {Session: session, Record: kv.Record{State: kv.RecordHeld, Node: node, Session: session}}}}
+}
 
 func TestStandby(t *testing.T) {
 	const (
@@ -38,27 +34,27 @@ func TestStandby(t *testing.T) {
 			h.leftovers = map[Place]Leftover{{7, netip.MustParsePrefix(prefix)}: {leftAddress{host: h, name: prefix}, 5 * time.Second}}
 		}
 	}
-	restartedWith := func(addr string) func(*fakeHost) {
-		return func(h *fakeHost) {
-			h.disk = readOnlyDisk(fmt.Sprintf(`{"version":1,"node":"h1","prefix":%q,"written":%q,"boot":"b","left":[%q]}`,
-				config.DefaultPrefix, time.Now().Format(time.RFC3339), addr))
-		}
+	const unboundPool = "pool \"p\" {\naddresses = [\"10.0.0.200-10.0.0.209\"]\nservices = [\"web\"]\nbind = false\n}\n"
+	locked := func(addr, node, session string) func(*fakeHost) {
+		return func(h *fakeHost) { h.keys.Set(keysWithLock(addr, node, session)) }
 	}
 	for name, test := range map[string]struct {
 		head, other string
 		prepare     func(*fakeHost)
 		want        []string
 	}{
-		"a host without addresses":            {other: "10.0.0.2", want: []string{first, second}},
-		"one has bind = false":                {other: "10.0.0.2 bind = false", want: []string{first}},
-		"one has no interface":                {other: "10.9.0.2", want: []string{first}},
-		"one is left over":                    {other: "10.0.0.2", prepare: leftOver("10.0.0.2/32")},
-		"with another prefix length":          {other: "10.0.0.2", prepare: leftOver("10.0.0.2/25")},
-		"one of a pool is left over":          {head: pool, other: "10.0.0.2", prepare: leftOver("10.0.0.200/32")},
-		"a restart left an unbound one":       {other: "10.0.0.2 bind = false", prepare: restartedWith("10.0.0.2")},
-		"a restart left one that has expired": {other: "10.0.0.2", prepare: restartedWith("10.0.0.2"), want: []string{first, second}},
-		"keepalived has one":                  {other: "10.0.0.2", prepare: func(h *fakeHost) { h.setForeign(netip.MustParseAddr("10.0.0.2")) }},
-		"a second agent has its own":          {other: "10.0.0.2", prepare: leftOver("10.0.0.3/32"), want: []string{first, second}},
+		"a host without addresses":         {other: "10.0.0.2", want: []string{first, second}},
+		"another host has an unbound one":  {other: "10.0.0.2 bind = false", prepare: locked("10.0.0.2", "h2", "s"), want: []string{first}},
+		"one has no interface":             {other: "10.9.0.2", want: []string{first}},
+		"one is left over":                 {other: "10.0.0.2", prepare: leftOver("10.0.0.2/32")},
+		"with another prefix length":       {other: "10.0.0.2", prepare: leftOver("10.0.0.2/25")},
+		"one of a pool is left over":       {head: pool, other: "10.0.0.2", prepare: leftOver("10.0.0.200/32")},
+		"it holds an unbound one":          {other: "10.0.0.2 bind = false", prepare: locked("10.0.0.2", "h1", "s")},
+		"it holds one of an unbound pool":  {head: unboundPool, other: "10.0.0.2", prepare: locked("10.0.0.200", "h1", "s")},
+		"it has lost an unbound one":       {other: "10.0.0.2 bind = false", prepare: locked("10.0.0.2", "h1", ""), want: []string{first}},
+		"it holds one that a boot removed": {other: "10.0.0.2 bind = false", prepare: locked("10.0.0.1", "h1", "s"), want: []string{first}},
+		"keepalived has one":               {other: "10.0.0.2", prepare: func(h *fakeHost) { h.setForeign(netip.MustParseAddr("10.0.0.2")) }},
+		"a second agent has its own":       {other: "10.0.0.2", prepare: leftOver("10.0.0.3/32"), want: []string{first, second}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runFakeHost(t, fixture.Config(t, standbyHook+test.head, "10.0.0.1", test.other), test.prepare, func(h *fakeHost) {
@@ -66,6 +62,16 @@ func TestStandby(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStandbyWaitsForConsulBesideAnUnboundAddress(t *testing.T) {
+	runFakeHost(t, fixture.Config(t, standbyHook, "10.0.0.1", "10.0.0.2 bind = false"), nil, func(h *fakeHost) {
+		time.Sleep(time.Minute)
+		assert.Empty(t, h.hooks.Texts())
+		h.keys.Set(keysWithLock("10.0.0.2", "h2", "s"))
+		synctest.Wait()
+		assert.Equal(t, []string{"standby 10.0.0.1 eth0: started"}, h.hooks.Texts())
+	})
 }
 
 func TestNoStandbyAtAReload(t *testing.T) {
