@@ -62,7 +62,7 @@ var varying = []struct {
 	{"host", regexp.MustCompile(`\bh[1-3]\b`)},
 	{"own address", regexp.MustCompile(`\b10\.77\.0\.1[1-3]\b`)},
 	{"role", regexp.MustCompile(`\b(leader|follower)\b`)},
-	{"first check to notice a crash", regexp.MustCompile(`check (answers: connect: connection refused|registered: .*)`)},
+	{"first check to notice a crash", regexp.MustCompile(`check (answers: connect: connection refused|registered: ).*`)},
 }
 
 // steadyLines returns the lines of an output without the varying values, and without the padding of columns.
