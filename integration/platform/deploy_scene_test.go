@@ -153,12 +153,9 @@ func (d *deployment) allocations() (all []lab.Allocation) {
 	return all
 }
 
-// replaces returns the hosts that get a new allocation during an event. It first waits for evaluations that would each update
-// one more host, such as those that a revert leaves for its stagger.
+// replaces returns the hosts that get a new allocation during an event.
 func (d *deployment) replaces(event func()) (hosts []string) {
 	d.T.Helper()
-	const soon = `nomad operator api /v1/job/consul-vip/evaluations?namespace=$NOMAD_NAMESPACE </dev/null | jq '[.[] | select(.Status == "pending" and (.Wait // 0) < 60e9 and .WaitUntil == null)] | length'`
-	d.AwaitWithin(2*scene.Soon, d.prints(d.first, soon, `^0\n`))
 	before := d.allocations()
 	event()
 	for _, a := range d.allocations() {

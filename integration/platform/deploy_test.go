@@ -92,6 +92,12 @@ func TestDeployStopsHarm(t *testing.T) {
 	d.story("a file that the clients lack", func() {
 		d.stops(`has an agent that exits: .*/etc/none.pem`, goodSite, "-env=CONSUL_CACERT=/etc/none.pem")
 	})
+	d.story("a key that the clients' binary refuses", func() {
+		for _, b := range d.systems {
+			d.does(b, `printf '#!/bin/sh\necho future = true >>local/1-vip.hcl; exec /usr/bin/consul-vip "$@"' | install /dev/stdin /opt/older`)
+		}
+		d.stops(`has an agent that exits: .*1-vip.hcl:\d+:1: Error: `, goodSite, "-binary=/opt/older")
+	})
 	d.story("a binary that only one client has", func() {
 		d.does(d.first, "install -D /usr/bin/consul-vip /opt/new/consul-vip")
 		d.visited(func() {
@@ -162,7 +168,7 @@ func TestDeployWithACauseOutsideTheJob(t *testing.T) {
 		const broken = `h\d has an agent that exits: it is broken`
 		d.visited(func() {
 			d.Len(d.replaces(func() {
-				d.Regexp(`the cause lies outside the job:\n`+broken, d.fails(d.changed(goodSite)))
+				d.Regexp(`the cause may lie outside the job:\n`+broken, d.fails(d.changed(goodSite)))
 			}), 1, "the hosts that the update has reached")
 			d.refuses(broken+`.*cause lies outside the job`, d.changed(goodSite))
 		})
@@ -202,6 +208,12 @@ func TestDeployIsInterrupted(t *testing.T) {
 		d.visited(func() {
 			abandons(config)
 			d.Len(d.replaces(func() { d.Regexp(allPass, d.passes(config)) }), 2, "the hosts that were left")
+		})
+	})
+	d.story("SIGKILL, and the same bad file", func() {
+		d.visited(func() {
+			abandons(wrongPort)
+			d.Len(d.replaces(func() { d.Regexp(refusedPort, d.fails(wrongPort)) }), 1, "the hosts that the second run has reached")
 		})
 	})
 	wrongToken := strings.Replace(goodSite, tokenFile, "/etc/none.token", 1)

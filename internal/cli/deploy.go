@@ -35,9 +35,9 @@ func deployHelp() string {
   access to the keys, and write access if an address goes. With pools, it must
   also read their services and all nodes.
 
-  Exit codes: 0 each connected client that had an agent runs the job, and each
-  address that is new or had a fit owner has one, 1 refused, reverted or failure,
-  2 usage, 3 a problem in the configuration.`, newDeployFlags(nil).FlagSet)
+  Exit codes: 0 deployed, 1 refused, reverted or failure, 2 usage, 3 a problem in
+  the configuration. After 0, each connected client that had an agent runs the
+  job, and each address has a fit owner, except as the warnings say.`, newDeployFlags(nil).FlagSet)
 }
 
 type deployFlags struct {
@@ -53,6 +53,7 @@ func newDeployFlags(out io.Writer) *deployFlags {
 	f.consul.Register(f.FlagSet)
 	f.job = addJobFlags(f.FlagSet)
 	f.Lookup("nomad-version").Usage = "Nomad's `version`, such as 1.10 (default: that of its oldest server)"
+	f.Lookup("max-parallel").Usage += ", and that a bad update reaches"
 	f.Func("remove", "a served `address` that may go; may be repeated", func(text string) error {
 		addr, err := parseAddress(text)
 		f.update.Remove = append(f.update.Remove, addr.String())

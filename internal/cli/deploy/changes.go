@@ -19,9 +19,9 @@ const listed = 10
 type changes struct {
 	added   []string // of vip blocks
 	removed []removal
-	// addedRanges and removedRanges are those of pools. A range that is only narrowed is in both, and sets no poolsGrow.
+	// The ranges of pools. A range that has changed is in both lists, once in each form.
 	addedRanges, removedRanges []string
-	poolsGrow                  bool
+	poolsGrow                  bool // an added range has an address that no pool had
 }
 
 // removal is an address that the job's agents no longer want.
@@ -68,23 +68,26 @@ func compare(cfg *config.Config, keys *kv.State, members, remove []string) (c ch
 }
 
 func (c *changes) comparePools(cfg *config.Config, keys *kv.State, members []string) {
-	var pools []kv.Pool
-	gone := map[string]bool{}
+	var oldPools []kv.Pool
+	oldRanges := map[string]bool{}
 	for _, node := range members {
 		for _, p := range keys.Members[node].Pools.Defined {
-			pools = append(pools, p)
+			oldPools = append(oldPools, p)
 			for _, text := range p.Addresses {
-				gone[text] = true
+				oldRanges[text] = true
 			}
 		}
 	}
+	gone := maps.Clone(oldRanges)
 	for _, p := range cfg.Pools {
 		for _, r := range p.Addresses {
-			if !gone[r.String()] {
-				c.addedRanges = append(c.addedRanges, r.String())
-				c.poolsGrow = c.poolsGrow || !slices.ContainsFunc(pools, func(old kv.Pool) bool { return old.Contains(r.First) && old.Contains(r.Last) })
-			}
 			delete(gone, r.String())
+			if oldRanges[r.String()] {
+				continue
+			}
+			c.addedRanges = append(c.addedRanges, r.String())
+			covers := func(old kv.Pool) bool { return old.Contains(r.First) && old.Contains(r.Last) }
+			c.poolsGrow = c.poolsGrow || !slices.ContainsFunc(oldPools, covers)
 		}
 	}
 	c.removedRanges = slices.Sorted(maps.Keys(gone))

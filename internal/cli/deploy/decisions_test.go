@@ -135,7 +135,8 @@ func TestLosses(t *testing.T) {
 		if tt.why != "" {
 			want = []loss{{address, tt.why}}
 		}
-		got := losses(keysOf(map[string]string{"h1": tt.before}, address), keysOf(map[string]string{"h1": tt.now}, address), "h1", "h1")
+		before := keysOf(map[string]string{"h1": tt.before}, address)
+		got := losses(before.Members["h1"], before, keysOf(map[string]string{"h1": tt.now}, address), "h1")
 		assert.Equal(t, want, got, "from %s to %s", tt.before, tt.now)
 	}
 }
@@ -214,7 +215,6 @@ func TestWhyAnAgentIsNotReady(t *testing.T) {
 	}{
 		{readiness{task: exited}, started + stopped + started + warning, "has an agent that exits: another agent runs"},
 		{readiness{task: exited}, "consul-vip: reading the token: no such file\n" + started, "has an agent that exits: reading the token: no such file"},
-		{readiness{task: exited}, "2027-01-01T00:00:00Z [ERROR] consul-vip stopped: reason=\"lost\"\n", `has an agent that exits: reason="lost"`},
 		{readiness{task: exited}, started + warning, "has an agent that exits: Exit Code: 1"},
 		{readiness{task: killed}, stopped, "has an agent that exits: OOM Killed"},
 		{readiness{task: exited, check: refuses}, stopped, "is not ready: no session in Consul"},

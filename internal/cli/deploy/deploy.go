@@ -6,7 +6,7 @@
 //
 // The command keeps no state of its own. What a later run must know is in the job's versions: see versions.go.
 //
-// Nothing here depends on Nomad's version, and no goroutine is started.
+// The same steps serve all versions of Nomad. The package starts no goroutine.
 package deploy
 
 import (
@@ -24,7 +24,7 @@ const (
 	// pollInterval adds half its length to the time of each host. Blocking queries would not do, because Nomad has none for
 	// the results of checks.
 	pollInterval = 150 * time.Millisecond
-	// electionTime is how long a request that must succeed is repeated. It outlasts the election of a leader.
+	// electionTime is how long the command waits for Nomad to recover, as by electing a leader or by noticing a dead client.
 	electionTime = 30 * time.Second
 )
 
@@ -46,7 +46,7 @@ type Update struct {
 func (u *Update) Run(ctx context.Context) error {
 	before, err := u.survey(ctx)
 	if err != nil {
-		return fmt.Errorf("%w\nNothing has changed.", interruptedOr(ctx, err)) //lint:ignore ST1005 it ends a paragraph
+		return unchangedBy(ctx, err)
 	}
 	for _, line := range before.changes.lines() {
 		u.say("%s", line)
@@ -77,9 +77,9 @@ func (u *Update) Run(ctx context.Context) error {
 // begin registers the held copy of the job, unless Nomad has the job or that copy already.
 func (u *Update) begin(ctx context.Context, before *survey) (*rollout, error) {
 	r := u.newRollout(before, before.versions.index())
-	if before.works {
+	if before.works && !isHeld(before.versions.current()) {
 		if err := u.Nomad.markPassed(ctx, r.index); err != nil {
-			return nil, err
+			return nil, unchangedBy(ctx, err)
 		}
 	}
 	if before.unchanged {
@@ -87,32 +87,33 @@ func (u *Update) begin(ctx context.Context, before *survey) (*rollout, error) {
 		return r, nil
 	}
 	r.held = true
-	held := heldCopy(before.job, r.limits.verdict, !u.Force)
-	// To register the copy of an abandoned update again would update the next host before the last one has passed.
-	if differs, err := u.Nomad.differs(ctx, held); err != nil || !differs {
-		return r, err
+	held := heldCopy(before.job, r.limits.verdict, !u.Force && before.nomadMayRevert())
+	switch differs, err := u.Nomad.differs(ctx, held); {
+	case err != nil:
+		return nil, unchangedBy(ctx, err)
+	case !differs: // to register an abandoned copy again would update the next host before the last one has passed
+		return r, nil
 	}
 	// Not with ctx: only Nomad's answer tells whether there is something to revert.
 	index, err := u.Nomad.register(context.WithoutCancel(ctx), held, u.Job, r.index)
+	if err != nil {
+		return nil, fmt.Errorf("%w\nIf Nomad has got the job all the same, one host runs it, so run the command again", err)
+	}
 	r.index = index
 	r.evaluated = time.Now()
-	return r, err
+	return r, nil
 }
 
 // finish replaces the held copy by the job itself, which restarts nothing, and deletes the locks of the removed addresses.
 // forced is the error that -force has kept from causing a revert, or nil.
 func (u *Update) finish(ctx context.Context, r *rollout, owners ownership, forced error) error {
-	index := r.index
-	if r.held {
-		var err error
-		if index, err = u.Nomad.register(ctx, r.before.job, u.Job, index); err != nil {
-			return errors.Join(forced, fmt.Errorf("%w; run the command again to finish the update", err))
-		}
+	if err := u.release(ctx, r, forced == nil && r.failures() == nil); err != nil {
+		return errors.Join(forced, fmt.Errorf("%w\nRun the command again to finish the update", err))
 	}
 	for _, line := range owners.lines() {
 		u.say("%s", line)
 	}
-	if forced == nil && len(u.Config.VIPs) == 0 && owners.empty() {
+	if forced == nil && owners.empty() {
 		u.say("No address has an owner, because no healthy service asks for one.")
 	}
 	for _, old := range owners.ownerlessBefore {
@@ -121,7 +122,22 @@ func (u *Update) finish(ctx context.Context, r *rollout, owners ownership, force
 	if err := errors.Join(forced, ownerless(owners.ownerlessAdded), u.forgetRemoved(ctx, r.before)); err != nil {
 		return fmt.Errorf("the job is updated, but %w", err)
 	}
-	if r.flawless() {
+	return nil
+}
+
+// release ends the hold, and marks the job if all hosts have passed.
+func (u *Update) release(ctx context.Context, r *rollout, allPassed bool) (err error) {
+	job := r.before.job
+	if !allPassed {
+		job = withoutAutoRevert(job)
+	}
+	index := r.index
+	if r.held {
+		if index, err = u.Nomad.register(ctx, job, u.Job, index); err != nil {
+			return err
+		}
+	}
+	if allPassed {
 		if err := u.Nomad.markPassed(ctx, index); err != nil {
 			return err
 		}
@@ -133,10 +149,13 @@ func (u *Update) finish(ctx context.Context, r *rollout, owners ownership, force
 // become of the job.
 func (u *Update) revert(ctx context.Context, failed *rollout, why error) error {
 	before := failed.before
-	var current change
-	err := retry(ctx, electionTime, func() (err error) {
+	var (
+		current change
+		err     error
+	)
+	await(ctx, electionTime, func() bool {
 		current, err = u.Nomad.changeSince(ctx, failed.index)
-		return err
+		return err == nil
 	})
 	switch {
 	case err != nil:
@@ -148,7 +167,7 @@ func (u *Update) revert(ctx context.Context, failed *rollout, why error) error {
 			why = current.byNomad
 		}
 		u.say("Nomad has reverted the job, because %v", why)
-	case !failed.held:
+	case !failed.held, before.fallback != nil && *before.fallback.Version == current.version: // this run has changed nothing
 		return why
 	case before.fallback == nil:
 		return fmt.Errorf("%w\nThe job is not reverted, because no earlier version of it has worked", withWayOut(why))
@@ -157,7 +176,7 @@ func (u *Update) revert(ctx context.Context, failed *rollout, why error) error {
 		if current.index, err = u.Nomad.revert(ctx, current.version, *before.fallback.Version); err != nil {
 			return fmt.Errorf("%w\n%s: %w", why, notReverted, err)
 		}
-		if passed(before.fallback) {
+		if passed(before.fallback) || before.works {
 			// Without the mark, the next run only lacks a reason to refuse.
 			_ = u.Nomad.markPassed(ctx, current.index)
 		}
@@ -169,7 +188,7 @@ func (u *Update) revert(ctx context.Context, failed *rollout, why error) error {
 		return fmt.Errorf("the job is reverted, because %w\nThe revert has not ended: %w", why, err)
 	}
 	if missing := back.failures(); missing != nil {
-		return fmt.Errorf("the job is reverted, but that has not helped, so the cause lies outside the job:\n%w", missing)
+		return fmt.Errorf("the job is reverted, because %w\nBut not all hosts are back, so the cause may lie outside the job:\n%w", why, missing)
 	}
 	return fmt.Errorf("the job is reverted, because %w", withWayOut(why))
 }
@@ -208,12 +227,14 @@ func interruptedOr(ctx context.Context, err error) error {
 	return err
 }
 
-// retry calls try until it succeeds, or for a time, and returns its last error.
-func retry(ctx context.Context, limit time.Duration, try func() error) error {
-	for end := time.Now().Add(limit); ; {
-		err := try()
-		if err == nil || time.Now().After(end) || !clock.Sleep(ctx, pollInterval) {
-			return err
-		}
+// unchangedBy returns the error of a step before the update.
+func unchangedBy(ctx context.Context, err error) error {
+	return fmt.Errorf("nothing has changed: %w", interruptedOr(ctx, err))
+}
+
+// await calls done until it returns true, for a limited time.
+func await(ctx context.Context, limit time.Duration, done func() bool) {
+	end := time.Now().Add(limit)
+	for !done() && time.Now().Before(end) && clock.Sleep(ctx, pollInterval) {
 	}
 }

@@ -132,3 +132,103 @@ func TestHeldCopy(t *testing.T) {
 	assert.True(t, isHeld(held))
 	assert.Equal(t, printed("good"), job)
 }
+
+// abandon begins an update, as a run does that is then killed.
+func abandon(t *testing.T, m *model, text string) {
+	u, _ := m.update(text, "")
+	before, err := u.survey(t.Context())
+	require.NoError(t, err)
+	_, err = u.begin(t.Context(), before)
+	require.NoError(t, err)
+	time.Sleep(10 * time.Second)
+}
+
+func TestAbandonedUpdateGetsNoCreditForItsHarm(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		abandon(t, m, unfit)
+		u, _ := m.update(unfit, "")
+		require.ErrorContains(t, u.Run(t.Context()), "the job is reverted, because h1 can no longer serve")
+		assert.Equal(t, everywhere("good"), m.running())
+		if !m.deploys {
+			assert.Equal(t, []string{"h1"}, m.reached(unfit))
+		}
+	})
+}
+
+// From 1.11 on Nomad finishes such an update, and marks it as stable.
+func TestBadUpdateThatHasRunOnIsNoFallback(t *testing.T) {
+	for _, next := range []string{unfit, unready} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newModel(t, releases["from 1.11.1"])
+			abandon(t, m, unfit)
+			time.Sleep(3 * time.Minute)
+			require.Equal(t, everywhere(unfit), m.running())
+			u, _ := m.update(next, "")
+			require.ErrorContains(t, u.Run(t.Context()), "the job is reverted")
+			assert.Equal(t, everywhere("good"), m.running())
+		})
+	}
+}
+
+// An older version might lack its addresses.
+func TestGoodUpdateThatHasRunOnIsKept(t *testing.T) {
+	for _, next := range []string{"better", unfit} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newModel(t, releases["from 1.11.1"])
+			abandon(t, m, "better")
+			time.Sleep(3 * time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			u, _ := m.update(next, "")
+			require.Error(t, u.Run(ctx))
+			assert.Equal(t, everywhere("better"), m.running())
+		})
+	}
+}
+
+func TestEvaluationsOfAnEarlierRunReachNoSecondHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, releases["before 1.11"])
+		u, _ := m.update("better", "")
+		require.NoError(t, u.Run(t.Context()))
+		time.Sleep(heldStagger - 15*time.Second)
+		u, _ = m.update(unfit, "")
+		require.Error(t, u.Run(t.Context()))
+		assert.Equal(t, []string{"h1"}, m.reached(unfit))
+	})
+}
+
+func TestUpdateThatCutsAHostOffStops(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		u, _ := m.update(cutsOff, "")
+		require.ErrorIs(t, u.Run(t.Context()), errCutOff)
+		assert.Equal(t, []string{"h1"}, m.reached(cutsOff))
+	})
+}
+
+func TestNomadUndoesNoForcedUpdate(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		const text = unready + "@h3"
+		u, _ := m.update(text, "")
+		u.Force = true
+		require.NoError(t, u.Run(t.Context()))
+		time.Sleep(10 * time.Minute)
+		assert.Equal(t, everywhere(text), m.running())
+	})
+}
+
+func TestClientThatNeverHadTheBinaryStopsNothing(t *testing.T) {
+	for name, r := range releases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newModelOf(t, r, "good noBinary@h3")
+				const text = "better noBinary@h3"
+				u, out := m.update(text, "")
+				require.NoError(t, u.Run(t.Context()))
+				assert.Contains(t, out.String(), "Warning: h3 had no agent before, and cannot start the agent")
+				time.Sleep(10 * time.Minute)
+				assert.Equal(t, everywhere(text), m.running())
+			})
+		})
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/nomad/api"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
@@ -39,10 +40,12 @@ var releases = map[string]release{
 }
 
 // The text of a job in the model is a list of words. These decide what its agents do, and any other is only a change.
+// WORD@HOST concerns one host.
 const (
 	unfit    = "unfit"    // their check fails, once it has decided
 	unready  = "unready"  // they cannot use Consul
 	noBinary = "noBinary" // they cannot be started
+	cutsOff  = "cutsOff"  // their hosts lose the network
 )
 
 const (
@@ -60,11 +63,14 @@ type allocation struct {
 	deployment *api.Deployment
 }
 
-func (a *allocation) has(word string) bool { return slices.Contains(strings.Fields(a.text), word) }
+func (a *allocation) has(word string) bool {
+	words := strings.Fields(a.text)
+	return slices.Contains(words, word) || slices.Contains(words, word+"@"+a.NodeID)
+}
 
 func (a *allocation) age() time.Duration { return time.Since(a.placed) }
 
-func (a *allocation) runs() bool { return a.age() > startTime && !a.has(noBinary) }
+func (a *allocation) runs() bool { return a.age() > startTime && !a.has(noBinary) && !a.has(cutsOff) }
 
 type model struct {
 	release
@@ -75,14 +81,16 @@ type model struct {
 	versions    versions
 	allocs      []*allocation
 	deployments []*api.Deployment
-	due         []time.Time // of the evaluations that have not run
-	frozen      bool        // evaluations place nothing
+	pending     []api.Evaluation
+	frozen      bool // evaluations place nothing
 }
 
 // newModel returns a cluster on which "nomad job run" has run a good job long ago.
-func newModel(t *testing.T, r release) *model {
+func newModel(t *testing.T, r release) *model { return newModelOf(t, r, "good") }
+
+func newModelOf(t *testing.T, r release, text string) *model {
 	m := &model{release: r, t: t}
-	m.register(printed("good"))
+	m.register(printed(text))
 	go func() {
 		for clock.Sleep(t.Context(), 100*time.Millisecond) {
 			m.locked(m.tick)
@@ -127,8 +135,12 @@ func (m *model) register(spec *api.Job) *api.JobRegisterResponse {
 			ID: fmt.Sprint(*job.Version), JobVersion: *job.Version, JobSpecModifyIndex: *job.JobModifyIndex, Status: api.DeploymentStatusRunning,
 		})
 	}
-	m.due = append(m.due, time.Now())
+	m.evaluate(0)
 	return &api.JobRegisterResponse{JobModifyIndex: *job.JobModifyIndex}
+}
+
+func (m *model) evaluate(after time.Duration) {
+	m.pending = append(m.pending, api.Evaluation{Status: api.EvalStatusPending, CreateTime: time.Now().UnixNano(), Wait: after})
 }
 
 func (m *model) on(host string) *allocation {
@@ -154,8 +166,8 @@ func (m *model) tick() {
 			m.run(a)
 		}
 	}
-	if i := slices.IndexFunc(m.due, func(at time.Time) bool { return time.Now().After(at) }); i >= 0 {
-		m.due = slices.Delete(m.due, i, i+1)
+	if i := slices.IndexFunc(m.pending, func(e api.Evaluation) bool { return time.Since(time.Unix(0, e.CreateTime)) > e.Wait }); i >= 0 {
+		m.pending = slices.Delete(m.pending, i, i+1)
 		m.schedule()
 	}
 }
@@ -163,6 +175,7 @@ func (m *model) tick() {
 // run is the client of an allocation, and the watcher of its deployment.
 func (m *model) run(a *allocation) {
 	switch {
+	case a.has(cutsOff):
 	case a.runs():
 		a.ClientStatus = api.AllocClientStatusRunning
 		a.TaskStates = map[string]*api.TaskState{jobName: {State: taskRunning, StartedAt: a.placed}}
@@ -178,7 +191,7 @@ func (m *model) run(a *allocation) {
 	switch {
 	case a.runs() && !a.has(unready) && a.age() > firstCheck+*update.MinHealthyTime:
 		a.DeploymentStatus = &api.AllocDeploymentStatus{Healthy: new(true)}
-		m.due = append(m.due, time.Now())
+		m.evaluate(0)
 		if !slices.ContainsFunc(hosts, func(host string) bool { return m.on(host).deployment != d || m.on(host).DeploymentStatus == nil }) {
 			d.Status = api.DeploymentStatusSuccessful
 			m.versions.current().Stable = new(true)
@@ -186,7 +199,7 @@ func (m *model) run(a *allocation) {
 	case a.ClientStatus == api.AllocClientStatusFailed, a.age() > *update.HealthyDeadline:
 		a.DeploymentStatus = &api.AllocDeploymentStatus{Healthy: new(false)}
 		d.Status = api.DeploymentStatusFailed
-		if i := slices.IndexFunc(m.versions, passed); *update.AutoRevert && i > 0 {
+		if i := slices.Index(m.versions, m.versions.latestStable()); *update.AutoRevert && i > 0 {
 			m.register(m.versions[i])
 		}
 	}
@@ -203,7 +216,7 @@ func (m *model) schedule() {
 	staggered := false
 	for _, host := range hosts {
 		switch a := m.on(host); {
-		case m.frozen:
+		case m.frozen, a != nil && a.has(cutsOff):
 		case a == nil, a.ClientStatus == api.AllocClientStatusFailed:
 			m.place(host)
 		case a.JobVersion == *job.Version:
@@ -217,7 +230,7 @@ func (m *model) schedule() {
 			m.place(host)
 		case m.staggers && !staggered:
 			staggered = true
-			m.due = append(m.due, time.Now().Add(*job.Update.Stagger))
+			m.evaluate(*job.Update.Stagger)
 		}
 	}
 }
@@ -323,22 +336,19 @@ func (m *model) handler() http.Handler {
 	handle("/v1/jobs", func(_ string, b body) any { return m.register(b.Job) })
 	handle(job, func(string, body) any { return m.versions.current() })
 	handle(job+"/versions", func(string, body) any { return api.JobVersionsResponse{Versions: m.versions} })
-	handle(job+"/revert", func(_ string, b body) any { return m.register(version(b.JobVersion)) })
+	handle(job+"/revert", func(_ string, b body) any {
+		assert.NotEqual(m.t, *m.versions.current().Version, b.JobVersion, "Nomad refuses to revert to the current version")
+		return m.register(version(b.JobVersion))
+	})
 	handle(job+"/stable", func(_ string, b body) any {
 		version(b.JobVersion).Stable = new(true)
 		return struct{}{}
 	})
 	handle(job+"/evaluate", func(string, body) any {
-		m.due = append(m.due, time.Now())
+		m.evaluate(0)
 		return struct{}{}
 	})
-	handle(job+"/evaluations", func(string, body) any {
-		var list []api.Evaluation
-		for _, at := range m.due {
-			list = append(list, api.Evaluation{Status: api.EvalStatusPending, Wait: max(time.Until(at), 0)})
-		}
-		return list
-	})
+	handle(job+"/evaluations", func(string, body) any { return m.pending })
 	handle(job+"/allocations", func(string, body) any { return stubs(func(*allocation) bool { return true }) })
 	handle(job+"/deployments", func(string, body) any { return m.deployments })
 	handle("/v1/deployment/allocations/{id}", func(id string, _ body) any {
@@ -354,7 +364,11 @@ func (m *model) handler() http.Handler {
 	handle("/v1/nodes", func(string, body) any {
 		var list []api.NodeListStub
 		for _, host := range hosts {
-			list = append(list, api.NodeListStub{ID: host, Name: host, Status: api.NodeStatusReady, SchedulingEligibility: api.NodeSchedulingEligible})
+			node := api.NodeListStub{ID: host, Name: host, Status: api.NodeStatusReady, SchedulingEligibility: api.NodeSchedulingEligible}
+			if a := m.on(host); a.has(cutsOff) && a.age() > 20*time.Second {
+				node.Status = api.NodeStatusDisconnected
+			}
+			list = append(list, node)
 		}
 		return list
 	})

@@ -175,7 +175,8 @@ func (n *Nomad) revert(ctx context.Context, from, to uint64) (uint64, error) {
 	return answer.JobModifyIndex, nil
 }
 
-// markPassed marks the version with an index as stable, if it is still the current one. Nomad would make any other the current one again.
+// markPassed marks the version with an index as stable. It does nothing if that is no longer the current version, because
+// Nomad makes whichever version it marks the current one.
 func (n *Nomad) markPassed(ctx context.Context, index uint64) error {
 	job, err := n.current(ctx)
 	if err != nil || *job.JobModifyIndex != index || *job.Stable {
@@ -195,25 +196,41 @@ func (n *Nomad) evaluate(ctx context.Context) error {
 	return err
 }
 
-// scheduling reports whether Nomad has yet to act on an evaluation. One that waits for its time, such as for stagger, does not count.
-func (n *Nomad) scheduling(ctx context.Context) (bool, error) {
+// pending returns the evaluations on which Nomad has not acted yet.
+func (n *Nomad) pending(ctx context.Context) ([]*api.Evaluation, error) {
 	all, err := request{"reading the job's evaluations", readJob}.read(ctx, func(q *api.QueryOptions) ([]*api.Evaluation, *api.QueryMeta, error) {
 		return n.api.Jobs().Evaluations(jobName, q)
 	})
-	return slices.ContainsFunc(all, func(e *api.Evaluation) bool {
-		return e.Status == api.EvalStatusPending && e.Wait == 0 && e.WaitUntil.IsZero()
+	return slices.DeleteFunc(all, func(e *api.Evaluation) bool { return e.Status != api.EvalStatusPending }), err
+}
+
+// scheduling reports whether Nomad is about to act on an evaluation. One that waits for its time, such as for stagger, does not count.
+func (n *Nomad) scheduling(ctx context.Context) (bool, error) {
+	pending, err := n.pending(ctx)
+	return slices.ContainsFunc(pending, func(e *api.Evaluation) bool { return e.Wait == 0 && e.WaitUntil.IsZero() }), err
+}
+
+// staggeredBefore reports whether an evaluation that waits for stagger is due between now and a time. A new leader of Nomad
+// begins each such wait anew, so one that is long overdue does not count.
+func (n *Nomad) staggeredBefore(ctx context.Context, end time.Time) (bool, error) {
+	pending, err := n.pending(ctx)
+	return slices.ContainsFunc(pending, func(e *api.Evaluation) bool {
+		due := time.Unix(0, e.CreateTime).Add(e.Wait)
+		return e.Wait > 0 && due.Before(end) && time.Since(due) < electionTime
 	}), err
 }
 
 // awaitScheduler waits until the allocations have the version that was registered last.
-func (n *Nomad) awaitScheduler(ctx context.Context) error {
-	return retry(ctx, electionTime, func() error {
-		busy, err := n.scheduling(ctx)
-		if busy {
-			return errors.New("the job is registered, but Nomad's scheduler does not act on it")
-		}
-		return err
+func (n *Nomad) awaitScheduler(ctx context.Context) (err error) {
+	var busy bool
+	await(ctx, electionTime, func() bool {
+		busy, err = n.scheduling(ctx)
+		return err == nil && !busy
 	})
+	if busy {
+		return errors.New("the job is registered, but Nomad's scheduler does not act on it")
+	}
+	return err
 }
 
 func (n *Nomad) clients(ctx context.Context) ([]client, error) {
@@ -296,7 +313,7 @@ func (n *Nomad) log(ctx context.Context, allocID string) (string, error) {
 	return text.String(), reading.failed(err)
 }
 
-// change is the current version of the job, and who has registered it unless this command has.
+// change is the current version of the job. If this command has not registered it, byNomad or byOthers is set.
 type change struct {
 	version, index uint64
 	byNomad        error // why Nomad has reverted the job, as it does from 1.11 on

@@ -16,8 +16,9 @@ import (
 // ownership is what has become of the addresses after an update.
 type ownership struct {
 	served map[string][]string // those with a fit owner, by that member
-	// The others. An address that had a fit owner before the update is in neither list, because its loss is an error.
-	ownerlessAdded, ownerlessBefore []loss
+	// An address without a fit owner is in one of these lists, unless it had such an owner before. That is an error instead.
+	ownerlessAdded  []loss // the update has added it
+	ownerlessBefore []loss // it had none before either
 }
 
 func hasFitOwner(keys *kv.State, name string) bool {
@@ -28,9 +29,9 @@ func hasFitOwner(keys *kv.State, name string) bool {
 // awaitOwners waits until each address that is new, or had a fit owner, has one. It fails if an address has lost its fit owner.
 func (u *Update) awaitOwners(ctx context.Context, before *survey) (o ownership, err error) {
 	// An owner whose own checks have not decided seems fit, but the trials have waited for those.
-	_ = retry(ctx, limitsFor(u.Config).verdict, func() error {
+	await(ctx, limitsFor(u.Config).verdict, func() bool {
 		o, err = u.owners(ctx, before)
-		return cmp.Or(err, ownerless(o.ownerlessAdded))
+		return err == nil && o.ownerlessAdded == nil
 	})
 	return o, cmp.Or(ctx.Err(), err)
 }
@@ -57,8 +58,10 @@ func (u *Update) owners(ctx context.Context, before *survey) (ownership, error) 
 		case w.service != "" && hosts == nil: // its team has stopped the service
 		case hasFitOwner(before.keys, w.name):
 			lost = append(lost, l)
-		case len(before.keys.Interests(w.name)) == 0:
+		case len(before.keys.Interests(w.name)) == 0, before.allAbandoned() && before.fallback == nil:
 			o.ownerlessAdded = append(o.ownerlessAdded, l)
+		case before.allAbandoned(): // that update may have cost it its owner
+			lost = append(lost, l)
 		default:
 			o.ownerlessBefore = append(o.ownerlessBefore, l)
 		}
@@ -112,28 +115,36 @@ func (o ownership) lines() (lines []string) {
 }
 
 // forgetRemoved deletes the locks of the removed addresses, or "consul-vip status" would go on failing for them.
-func (u *Update) forgetRemoved(ctx context.Context, before *survey) error {
+func (u *Update) forgetRemoved(ctx context.Context, before *survey) (err error) {
 	if before.changes.removed == nil {
 		return nil
 	}
-	return retry(ctx, readyTime, func() error {
-		keys, err := u.Consul.Keys(ctx)
-		if err != nil {
-			return fmt.Errorf("the locks of the removed addresses cannot be read: %w", err)
-		}
-		for _, r := range before.changes.removed {
-			lock, exists := keys.Locks[r.name]
-			switch {
-			case !exists, stays(u.Config, keys, r.name): // a service has asked a pool for it
-			case wantedBy(keys, r.name, before.members):
-				return errors.New("an agent still has the removed address " + r.name)
-			case lock.Session != "" || len(keys.Interests(r.name)) > 0: // an agent outside the job has it, or consul lock
-			default:
-				if err := u.Consul.DeleteLock(ctx, r.name, lock.Index); err != nil {
-					return fmt.Errorf("the lock of the removed address %s remains: %w", r.name, err)
-				}
+	await(ctx, readyTime, func() bool {
+		err = u.deleteLocks(ctx, before)
+		return err == nil
+	})
+	return err
+}
+
+// deleteLocks is one try of forgetRemoved.
+func (u *Update) deleteLocks(ctx context.Context, before *survey) error {
+	keys, err := u.Consul.Keys(ctx)
+	if err != nil {
+		return fmt.Errorf("the locks of the removed addresses cannot be read: %w", err)
+	}
+	for _, r := range before.changes.removed {
+		lock, exists := keys.Locks[r.name]
+		switch {
+		case !exists:
+		case stays(u.Config, keys, r.name): // a service has asked a pool for it
+		case wantedBy(keys, r.name, before.members):
+			return errors.New("an agent still has the removed address " + r.name)
+		case lock.Session != "" || len(keys.Interests(r.name)) > 0: // an agent outside the job has it, or consul lock
+		default:
+			if err := u.Consul.DeleteLock(ctx, r.name, lock.Index); err != nil {
+				return fmt.Errorf("the lock of the removed address %s remains: %w", r.name, err)
 			}
 		}
-		return nil
-	})
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/hashicorp/nomad/api"
 
+	"github.com/consul-vip/consul-vip/internal/lib/lastwords"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
@@ -63,7 +63,9 @@ func (r readiness) why(log string) error {
 	case r.answers():
 		return fmt.Errorf("is not ready: %s", oneLine(r.check.Output))
 	case failure != nil && failure.Type == api.TaskTerminated:
-		return fmt.Errorf("has an agent that exits: %s", oneLine(cmp.Or(lastWords(log), failure.DisplayMessage)))
+		lines := strings.Split(log, "\n")
+		slices.Reverse(lines)
+		return fmt.Errorf("has an agent that exits: %s", oneLine(cmp.Or(lastwords.In(lines), failure.DisplayMessage)))
 	case failure != nil:
 		return fmt.Errorf("cannot start the agent: %s", oneLine(failure.DisplayMessage))
 	case r.unasked != nil:
@@ -74,32 +76,6 @@ func (r readiness) why(log string) error {
 		return errors.New("has not checked its agent yet")
 	}
 	return errors.New("has not started the agent")
-}
-
-// The two ways in which an agent says why it exits: before its log is open, and afterwards.
-const (
-	errorPrefix = "consul-vip: "
-	stopMessage = "consul-vip stopped"
-)
-
-// lastWords returns the reason for an agent's latest exit, or "". The log's last line may be any line of the next process.
-func lastWords(log string) string {
-	for _, line := range slices.Backward(strings.Split(log, "\n")) {
-		var entry struct {
-			Message string `json:"@message"`
-			Reason  string `json:"reason"`
-		}
-		if json.Unmarshal([]byte(line), &entry) == nil && entry.Message == stopMessage {
-			return entry.Reason
-		}
-		if _, fields, found := strings.Cut(line, "] "+stopMessage+": "); found { // with log_json = false
-			return fields
-		}
-		if reason, found := strings.CutPrefix(line, errorPrefix); found {
-			return reason
-		}
-	}
-	return ""
 }
 
 func oneLine(text string) string { return printable.Line(strings.TrimSpace(text)) }

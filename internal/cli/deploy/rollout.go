@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
-	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const (
@@ -18,7 +17,7 @@ const (
 	nudgeInterval = 5 * time.Second
 	// stallMargin is how much longer than its own limits Nomad may take to go on.
 	stallMargin = time.Minute
-	// longestPause is well below verdictMargin.
+	// longestPause is the most time between two looks. From 1.11 on, Nomad would go on if a verdict came later than verdictMargin.
 	longestPause = time.Second
 )
 
@@ -28,6 +27,7 @@ var (
 	errNoAgent    = errors.New("no client has an agent that is ready")
 	errUnplaced   = errors.New("has lost its agent, and Nomad places no new one")
 	errIneligible = errors.New("has become ineligible in Nomad, and keeps its old agent")
+	errCutOff     = errors.New("has lost its connection to Nomad since it got its new agent")
 	errNoMember   = errors.New("is ready, but its agent is not among the members in this Consul")
 )
 
@@ -68,8 +68,8 @@ const (
 	updated
 )
 
-// standingOf returns the standing of a client for a version. old is its allocation before the run, or "". If that one has failed,
-// an evaluation replaces it, whatever its version.
+// standingOf returns the standing of a client for a version. old is its allocation before the run, or "". A failed allocation
+// gets a verdict only if it is younger. For an old one the client counts as absent, so that it gets another try.
 func standingOf(c client, version uint64, old string) standing {
 	switch {
 	case !c.connected:
@@ -168,7 +168,12 @@ func (r *rollout) judgeAll(ctx context.Context, clients []client, version uint64
 		var fault error
 		switch standingOf(c, version, old) {
 		case off:
-			continue
+			// The update itself may have cut the host off, and would do so with the next one.
+			if t := r.trials[c.alloc.ID]; !r.hadAgent(c.id) || c.alloc.ID == old || t != nil && t.over {
+				continue
+			}
+			r.trialOf(c.alloc.ID).over = true
+			fault = errCutOff
 		case outdated:
 			p.outdated = true
 			continue
@@ -184,14 +189,14 @@ func (r *rollout) judgeAll(ctx context.Context, clients []client, version uint64
 			fault = errIneligible
 		case updated:
 			t := r.trialOf(c.alloc.ID)
-			if t.over || r.reverting && (c.alloc.ID == old || !r.hadAgent(c)) {
+			if t.over || r.reverting && (c.alloc.ID == old || !r.hadAgent(c.id)) {
 				continue
 			}
 			r.busy = time.Now()
 			fault = view.try(ctx, c, t, c.alloc.ID != old)
 			if !t.over {
 				p.open = true
-				p.awaited = p.awaited || r.hadAgent(c)
+				p.awaited = p.awaited || r.hadAgent(c.id)
 				continue
 			}
 		}
@@ -210,14 +215,14 @@ func (r *rollout) trialOf(allocID string) *trial {
 	return r.trials[allocID]
 }
 
-func (r *rollout) hadAgent(c client) bool {
-	before, known := r.before.clients[c.id]
+func (r *rollout) hadAgent(clientID string) bool {
+	before, known := r.before.clients[clientID]
 	return known && before.hasAgent()
 }
 
 // mustRun reports whether a client has failed if it ends up without the version.
 func (r *rollout) mustRun(c client) bool {
-	return r.hadAgent(c) && (r.reverting || !r.before.excluded[c.id])
+	return r.hadAgent(c.id) && (r.reverting || !r.before.excluded[c.id])
 }
 
 // conclude records and shows the verdict on a client, and returns it if it ends the rollout.
@@ -232,7 +237,7 @@ func (r *rollout) conclude(c client, fault error) error {
 		r.say("%s is back", c.name)
 	case fault == nil:
 		r.say("%s has passed", c.name)
-	case r.reverting, !r.hadAgent(c): // the end of the run names it
+	case r.reverting, !r.hadAgent(c.id): // the end of the run names it
 	case !r.Force:
 		return fmt.Errorf("%s %w", c.name, fault)
 	case !repeated:
@@ -262,11 +267,11 @@ func (r *rollout) sumUp(clients []client) error {
 	for _, c := range clients {
 		result, judged := r.results[c.id]
 		switch {
-		case c.off():
+		case c.off() && !judged:
 			r.warn("%s is not connected to Nomad, and gets the new job without a trial when it is back", c.name)
 		case judged && result.fault == nil:
 			err = nil
-		case judged && !r.hadAgent(c):
+		case judged && !r.hadAgent(c.id):
 			r.warn("%s had no agent before, and %v", c.name, result.fault)
 		}
 	}
@@ -277,75 +282,9 @@ func (r *rollout) sumUp(clients []client) error {
 func (r *rollout) failures() error {
 	var faults []error
 	for _, id := range slices.SortedFunc(maps.Keys(r.results), func(a, b string) int { return cmp.Compare(r.results[a].name, r.results[b].name) }) {
-		if result := r.results[id]; result.fault != nil && r.hadAgent(client{id: id}) {
+		if result := r.results[id]; result.fault != nil && r.hadAgent(id) {
 			faults = append(faults, fmt.Errorf("%s %w", result.name, result.fault))
 		}
 	}
 	return errors.Join(faults...)
-}
-
-func (r *rollout) flawless() bool { return r.failures() == nil }
-
-// view is one look at Consul for all trials of a step. It reads only what a trial asks for.
-type view struct {
-	*rollout
-	keys    *kv.State
-	catalog catalog
-}
-
-// try takes one step in the trial of a client's agent. If that ends the trial, it returns the agent's fault, or nil. replaced says
-// that the allocation is younger than the survey.
-func (v *view) try(ctx context.Context, c client, t *trial, replaced bool) error {
-	ready := v.Nomad.readiness(ctx, c.alloc)
-	s := sighting{started: !ready.task.StartedAt.IsZero() || ready.task.Restarts > 0, restarts: ready.task.Restarts, ended: c.ended()}
-	var lacks error
-	if ready.task.State == taskRunning {
-		s.joined, lacks = v.compare(ctx, c, replaced)
-	}
-	s.fault = cmp.Or(ready.why(""), lacks)
-	fault := t.see(s, time.Now(), v.limits)
-	if fault != nil && !ready.ready() {
-		return v.Nomad.whyNotReady(ctx, c.alloc, ready)
-	}
-	return fault
-}
-
-// compare reports whether a client's new process has written its member key, and returns what it can do less than the old one.
-func (v *view) compare(ctx context.Context, c client, replaced bool) (joined bool, lacks error) {
-	if v.keys == nil {
-		keys, err := v.Consul.Keys(ctx)
-		if err != nil {
-			return false, fmt.Errorf("cannot be judged: %w", err)
-		}
-		v.keys = keys
-	}
-	node := c.member(v.keys)
-	was := c.member(v.before.keys)
-	member := v.keys.Members[node]
-	switch {
-	case node == "", member.Restarts, replaced && sameProcess(member, v.before.keys.Members[was]):
-		return false, errNoMember
-	case member.Refusal() != "": // Nomad's check may be older
-		return true, fmt.Errorf("is not ready: %s", member.Refusal())
-	}
-	for _, l := range losses(v.before.keys, v.keys, was, node) {
-		switch counts, err := v.counts(ctx, l.name, cmp.Or(member.Agent.Node, node)); {
-		case err != nil:
-			return true, fmt.Errorf("cannot be judged: %w", err)
-		case counts:
-			return true, l
-		}
-	}
-	return true, nil
-}
-
-// counts reports whether the host with a node in Consul should still be able to serve an address. A team may stop its service at
-// any time, and the address of a pool then goes through no fault of the update.
-func (v *view) counts(ctx context.Context, name, consulNode string) (bool, error) {
-	if !v.reverting && !stays(v.Config, v.before.keys, name) {
-		return false, nil
-	}
-	service := v.before.keys.Service(name)
-	hosts, err := v.catalog.hosts(ctx, service, name)
-	return service == "" || slices.Contains(hosts, consulNode), err
 }

@@ -1,12 +1,13 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/nomad/api"
 
@@ -58,6 +59,11 @@ func (u *Update) survey(ctx context.Context) (s *survey, err error) {
 		return nil, err
 	}
 	s.unchanged = !differs
+	if differs && !u.DryRun && s.versions != nil {
+		if err := u.awaitStaggered(ctx, *s.versions.current().Version); err != nil {
+			return nil, err
+		}
+	}
 	agents, err := s.readAgents(ctx, u.Nomad)
 	if err != nil {
 		return nil, err
@@ -71,10 +77,32 @@ func (s *survey) object(fault, wayOut string) {
 	s.objections = append(s.objections, objection{fault: fault, wayOut: wayOut})
 }
 
+// awaitStaggered lets the evaluations pass that would be due during the update, because each would update one more host. Nomad before
+// 1.11 leaves one behind for each host of an earlier update or revert. While a client still waits for the current version, it does
+// not wait: those evaluations would spread a version that this run may be about to repair.
+func (u *Update) awaitStaggered(ctx context.Context, current uint64) error {
+	clients, err := u.Nomad.clients(ctx)
+	if err != nil || slices.ContainsFunc(clients, func(c client) bool { return standingOf(c, current, "") == outdated }) {
+		return err
+	}
+	longest := time.Duration(len(clients)) * limitsFor(u.Config).verdict
+	end := time.Now().Add(longest)
+	said := false
+	await(ctx, longest, func() bool {
+		var due bool
+		due, err = u.Nomad.staggeredBefore(ctx, end)
+		if due && !said {
+			u.say("Waiting for evaluations that an earlier update has left in Nomad.")
+			said = true
+		}
+		return !due
+	})
+	return err
+}
+
 // readAgents waits a while for agents that have only just started, and for Nomad to notice a host that has only just died.
 func (s *survey) readAgents(ctx context.Context, nomad *Nomad) (agents []agent, err error) {
-	undecided := errors.New("undecided")
-	_ = retry(ctx, electionTime, func() error {
+	await(ctx, electionTime, func() bool {
 		var clients []client
 		clients, err = nomad.clients(ctx)
 		agents = nil
@@ -85,12 +113,9 @@ func (s *survey) readAgents(ctx context.Context, nomad *Nomad) (agents []agent, 
 				agents = append(agents, agent{c, nomad.readiness(ctx, c.alloc)})
 			}
 		}
-		if slices.ContainsFunc(agents, agent.undecided) {
-			return undecided
-		}
-		return nil
+		return !slices.ContainsFunc(agents, agent.undecided)
 	})
-	return agents, errors.Join(err, ctx.Err())
+	return agents, cmp.Or(err, ctx.Err())
 }
 
 // readConsul compares the addresses, and objects unless the agents can be judged by their keys.
@@ -110,7 +135,7 @@ func (s *survey) readConsul(ctx context.Context, u *Update, agents []agent) {
 	}
 	if s.members == nil && slices.ContainsFunc(agents, agent.ready) {
 		s.object(fmt.Sprintf("the job's agents are ready, but this Consul has none of them below the prefix %s", u.Config.Consul.Prefix),
-			"Check the prefix, and that CONSUL_HTTP_ADDR leads to the agents' datacenter.")
+			`Check the prefix, and that CONSUL_HTTP_ADDR leads to the agents' datacenter. To change the prefix, first run "nomad job stop consul-vip".`)
 	}
 	s.changes = compare(u.Config, keys, s.members, u.Remove)
 	s.objections = append(s.objections, s.changes.objections()...)
@@ -137,10 +162,10 @@ func (s *survey) judgeVersions(ctx context.Context, nomad *Nomad, agents []agent
 	if current == nil {
 		return
 	}
-	if parts := dropped(current); parts != nil {
+	if parts := dropped(current); parts != nil && !*current.Stop {
 		s.objections = append(s.objections, objection{
 			fault:  "the running job has " + strings.Join(parts, " and ") + ", which the update would stop",
-			wayOut: `Move that into a job of its own, or go on updating your job file with "nomad job run".`,
+			wayOut: `Go on updating your own job file with "nomad job run". Or give that a job of its own, and run your file once without it.`,
 			firm:   true,
 		})
 	}
@@ -161,10 +186,21 @@ func (s *survey) judgeVersions(ctx context.Context, nomad *Nomad, agents []agent
 	for _, why := range slices.Sorted(maps.Keys(broken)) {
 		s.objections = append(s.objections, brokenOutside(broken[why], why))
 	}
-	if s.works {
-		current.Stable = new(true) // as Nomad will have it once the update begins
-	}
 	s.fallback = s.versions.fallback(working)
+	if s.works {
+		s.fallback = current
+	}
+}
+
+// nomadMayRevert reports whether Nomad, from 1.11 on, may revert a failed update by itself. It must not if it would choose another
+// version than this command, or if it would fail the update for a client that has never had an agent.
+func (s *survey) nomadMayRevert() bool {
+	for _, c := range s.clients {
+		if c.connected && c.wanted() && !c.agentRan {
+			return false
+		}
+	}
+	return s.works && !isHeld(s.fallback) || s.fallback == s.versions.latestStable()
 }
 
 // brokenOutside is the objection to agents that are not ready for one reason, although their version has passed.

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// readyTime is how long an agent may take from its start until it is ready. It covers three checks of the printed job, as in a revert.
+	// readyTime is how long an agent may take from its start until it is ready. It covers three of Nomad's checks.
 	readyTime = 15 * time.Second
 	// publishTime is how long the result of a check may take to reach the member key.
 	publishTime = 300 * time.Millisecond
@@ -113,8 +113,8 @@ type loss struct {
 func (l loss) Error() string { return fmt.Sprintf("can no longer serve %s: %s", l.name, l.why) }
 
 // losses returns the addresses that a member could take before, and now cannot take, takes only if nobody else can, or fails to serve.
-func losses(before, now *kv.State, was, node string) (lost []loss) {
-	old := before.Members[was]
+// old is the member's baseline.
+func losses(old kv.Member, before, now *kv.State, node string) (lost []loss) {
 	for _, name := range slices.Sorted(maps.Keys(old.VIPs)) {
 		_, contends := now.Members[node].VIPs[name]
 		_, owner := now.Owner(name)
@@ -125,7 +125,7 @@ func losses(before, now *kv.State, was, node string) (lost []loss) {
 			lost = append(lost, loss{name, now.WhyUnfit(name, node)})
 		case owner == node && now.WhyFailing(name) != "" && before.WhyFailing(name) == "":
 			lost = append(lost, loss{name, now.WhyFailing(name)})
-		case now.WarningMeans(name, node).Kind == kv.Unattached && before.WhyWarning(name, was) == "":
+		case now.WarningMeans(name, node).Kind == kv.Unattached && before.WhyWarning(name, old.Node) == "":
 			lost = append(lost, loss{name, now.WhyWarning(name, node)})
 		}
 	}

@@ -17,8 +17,6 @@ import (
 const (
 	// heldStagger keeps Nomad before 1.11 from updating the next client. Each evaluation of the job does update one.
 	heldStagger = time.Hour
-	// heldCheckInterval is the shortest that Nomad allows. The first check comes after half an interval, and each host waits for it.
-	heldCheckInterval = time.Second
 
 	// From 1.11 on, Nomad ignores stagger, and goes on once an allocation has been healthy for min_healthy_time. That time exceeds
 	// the longest wait for a verdict by verdictMargin, so that a revert comes first.
@@ -30,20 +28,25 @@ const (
 	allClients = 1 << 20
 )
 
-// heldCopy returns the job with an update block that leaves the pace to this command, and with a quicker check of /readyz. Nomad
-// replaces no allocation for either change. Should a later Nomad ignore the hold, it updates the clients at its own pace.
+// heldCopy returns the job with an update block that leaves the pace to this command. Nomad replaces no allocation for a
+// change of that block. Should a later Nomad ignore the hold, it updates the clients at its own pace.
+//
+// Do not shorten the interval of the job's check, although each host waits for it. Nomad's client can panic when a check of a
+// running allocation is replaced (checksHook.Update in 1.6.3).
 func heldCopy(job *api.Job, verdict time.Duration, autoRevert bool) *api.Job {
 	held := clone(job)
 	held.Update.Stagger = new(heldStagger)
 	held.Update.MinHealthyTime = new(verdict + verdictMargin)
 	held.Update.HealthyDeadline = new(verdict + verdictMargin + startLimit)
 	held.Update.AutoRevert = new(autoRevert)
-	for _, service := range held.TaskGroups[0].Tasks[0].Services {
-		for i := range service.Checks {
-			service.Checks[i].Interval = heldCheckInterval
-		}
-	}
 	return held
+}
+
+// withoutAutoRevert returns the job for a forced update that some agent has failed. From 1.11 on, Nomad would undo that update.
+func withoutAutoRevert(job *api.Job) *api.Job {
+	forced := clone(job)
+	forced.Update.AutoRevert = new(false)
+	return forced
 }
 
 // atOnce returns the job as an update of all clients at once, for a plan.
@@ -64,8 +67,9 @@ func isHeld(job *api.Job) bool {
 	return job.Update != nil && job.Update.Stagger != nil && *job.Update.Stagger == heldStagger
 }
 
-// passed reports whether all hosts have worked with a version.
-func passed(job *api.Job) bool { return *job.Stable && !*job.Stop }
+// passed reports whether all hosts have passed with a version. From 1.11 on Nomad sets the same mark when all agents were ready,
+// so it does not count on a held copy.
+func passed(job *api.Job) bool { return *job.Stable && !*job.Stop && !isHeld(job) }
 
 // versions are the versions of the job that Nomad has, the current one first.
 type versions []*api.Job
@@ -84,6 +88,19 @@ func (v versions) index() uint64 {
 		return 0
 	}
 	return *v[0].JobModifyIndex
+}
+
+// held reports whether the version with a number is a held copy.
+func (v versions) held(number uint64) bool {
+	return slices.ContainsFunc(v, func(job *api.Job) bool { return *job.Version == number && isHeld(job) })
+}
+
+// latestStable returns the version to which Nomad itself would revert, or nil.
+func (v versions) latestStable() *api.Job {
+	if i := slices.IndexFunc(v, func(job *api.Job) bool { return *job.Stable }); i >= 0 {
+		return v[i]
+	}
+	return nil
 }
 
 // fallback returns the version to revert to, or nil. That is the latest one that passed. A version from "nomad job run" has had no
