@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"sync"
 	"testing"
@@ -37,6 +38,7 @@ type trouble struct {
 
 const (
 	slowPage   = 1200 * ms // longer than the interval of the check, and shorter than its timeout
+	slowerPage = 1300 * ms
 	twoASecond = 500 * ms
 	// A brief trouble begins in so many phases of the check's interval, and is watched for a while.
 	phases  = 5
@@ -55,6 +57,11 @@ var troubles = []trouble{
 	{name: "always-slow", lasts: 30 * sec, always: habits{takes: slowPage}},
 	{name: "always-slow-one-worker", lasts: 30 * sec, always: habits{takes: slowPage, oneWorker: true}},
 	{name: "turns-slow-one-worker", lasts: 30 * sec, always: habits{oneWorker: true}, play: stage.turnSlow},
+	{name: "varies-one-worker", lasts: 2 * time.Minute, always: habits{oneWorker: true}, play: stage.vary},
+	{name: "slow-spells-one-worker", lasts: 2 * time.Minute, always: habits{oneWorker: true}, play: stage.slowNowAndThen},
+	{name: "restart-always-slow-one-worker", lasts: 30 * sec, hosts: 2, always: habits{takes: slowerPage, oneWorker: true}, play: func(s stage, h *host) {
+		s.restartInTurn(h, s.stopServer, 2*sec)
+	}},
 	{name: "one-in-30-takes-2s", lasts: 150 * sec, always: habits{outlier: 2 * sec}},
 	{name: "rate-limit", lasts: 30 * sec, always: habits{spacing: twoASecond}},
 	{name: "rate-limit-always-slow", lasts: 30 * sec, always: habits{spacing: twoASecond, takes: slowPage}},
@@ -187,10 +194,29 @@ func (s script) restartInTurn(owner *host, stop func(*host) (start func()), paus
 	}
 }
 
-// turnSlow makes the page slow on all hosts.
-func (s stage) turnSlow(*host) {
+// setPageTime changes how long the page takes on all hosts.
+func (s stage) setPageTime(d time.Duration) {
 	for _, w := range s.servers {
-		w.change(func() { w.takes = slowPage })
+		w.change(func() { w.takes = d })
+	}
+}
+
+func (s stage) turnSlow(*host) { s.setPageTime(slowPage) }
+
+// vary lets the page take between 0.7 and 1.3 s, in no order.
+func (s stage) vary(*host) {
+	for random := rand.New(rand.NewPCG(1, 2)); time.Now().Before(s.until); time.Sleep(300 * ms) {
+		s.setPageTime(slowerPage - time.Duration(random.IntN(600))*ms)
+	}
+}
+
+// slowNowAndThen makes the page slow for 5 s of each minute.
+func (s stage) slowNowAndThen(*host) {
+	for time.Now().Before(s.until) {
+		s.setPageTime(slowerPage)
+		time.Sleep(5 * sec)
+		s.setPageTime(0)
+		time.Sleep(55 * sec)
 	}
 }
 
