@@ -20,7 +20,7 @@ func TestCarrier(t *testing.T) {
 		t.Skip("a network namespace needs root (CAP_SYS_ADMIN)")
 	}
 	require.NoError(t, err)
-	check := newChecker(config.Check{Interface: "eth1"}, nil, nil, noneFloats.Dial, nil)
+	check := newChecker(t.Context(), config.Check{Interface: "eth1"}, nil, nil, noneFloats.Dial, nil)
 	require.EqualError(t, check(t.Context()), "there is no interface eth1")
 
 	eth1 := &netlink.Veth{Name: "eth1", PeerName: "switch"}

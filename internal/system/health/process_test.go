@@ -21,7 +21,7 @@ func TestProcess(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Base(filepath.Dir(dir))[len(t.Name()):] + "-longer-than-the-kernel-keeps"
 	require.NoError(t, os.Symlink(sleep, filepath.Join(dir, name)))
-	check := newChecker(config.Check{Process: name}, nil, nil, noneFloats.Dial, nil)
+	check := newChecker(t.Context(), config.Check{Process: name}, nil, nil, noneFloats.Dial, nil)
 
 	for range 2 { // the second one has another PID
 		require.ErrorContains(t, check(t.Context()), "no process "+name)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"testing"
@@ -45,10 +46,10 @@ type step struct {
 }
 
 // runSteps runs one check, which wrap makes of the steps' tries.
-func runSteps(t *testing.T, wrap func(try checker) checker, steps []step) {
+func runSteps(t *testing.T, wrap func(ctx context.Context, try checker) checker, steps []step) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := make(chan checker, 2)
-		check := wrap(func(ctx context.Context) error {
+		check := wrap(t.Context(), func(ctx context.Context) error {
 			select {
 			case try := <-tries:
 				return try(ctx)
@@ -71,7 +72,7 @@ func runSteps(t *testing.T, wrap func(try checker) checker, steps []step) {
 }
 
 func TestRetry(t *testing.T) {
-	runSteps(t, func(try checker) checker { return retrying(try, 20*ms) }, []step{
+	runSteps(t, func(_ context.Context, try checker) checker { return retrying(try, 20*ms) }, []step{
 		{"a healthy service", []checker{passes}, 0, "<nil>"},
 		{"one failed request", []checker{refuses, passes}, 20 * ms, "<nil>"},
 		{"a crash", []checker{refuses, refuses}, 20 * ms, "refused"},
@@ -86,7 +87,10 @@ func TestRetry(t *testing.T) {
 func TestHedge(t *testing.T) {
 	slow := answers(1200*ms, nil)
 	postponed := 0
-	runSteps(t, func(try checker) checker { return hedging(try, time.Second, func() { postponed++ }) }, []step{
+	wrap := func(ctx context.Context, try checker) checker {
+		return hedging(ctx, try, time.Second, func() { postponed++ })
+	}
+	runSteps(t, wrap, []step{
 		{"a site that is slow from the start", []checker{slow}, 1200 * ms, "<nil>"},
 		{"it is quick", []checker{answers(999*ms, nil)}, 999 * ms, "<nil>"},
 		{"one slow request", []checker{hangs, answers(10*ms, nil)}, 1010 * ms, "<nil>"},
@@ -98,11 +102,60 @@ func TestHedge(t *testing.T) {
 		{"it stays slow", []checker{slow}, 1200 * ms, "<nil>"},
 		{"a crash", []checker{refuses}, 0, "refused"},
 		{"both requests fail", []checker{answers(1100*ms, errDown), refuses}, 1100 * ms, "refused"},
+		{"it is quick", []checker{passes}, 0, "<nil>"},
+		{"a single worker turns slow", []checker{slow, answers(1400*ms, nil)}, 1200 * ms, "<nil>"},
+		{"the next run waits for that second request", nil, 1200 * ms, "<nil>"},
+		{"the worker has caught up", []checker{slow}, 1200 * ms, "<nil>"},
+		{"it is quick", []checker{passes}, 0, "<nil>"},
+		{"the site hangs after a slow answer", []checker{slow, hangs}, 1200 * ms, "<nil>"},
+		{"the next run notices that", nil, 1500 * ms, "timed out after 1.5s"},
 		{"it is back", []checker{passes}, 0, "<nil>"},
 		{"a hang", []checker{hangs, hangs}, 1500 * ms, "timed out after 1.5s"},
 		{"it still hangs", []checker{hangs}, 1500 * ms, "timed out after 1.5s"},
 	})
-	require.Equal(t, 5, postponed, "second requests that have postponed the next run")
+	require.Equal(t, 7, postponed, "second requests that have postponed the next run")
+}
+
+// Its requests would otherwise pile up, until one times out.
+func TestSingleWorkerNeverFallsBehind(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for name, page := range map[string]func(since time.Duration) (takes time.Duration, err error){
+		"its time varies": func(time.Duration) (time.Duration, error) { return time.Duration(700+random.IntN(790)) * ms, nil },
+		"it has slow spells": func(since time.Duration) (time.Duration, error) {
+			if since%time.Minute > 55*time.Second {
+				return 1300 * ms, nil
+			}
+			return 50 * ms, nil
+		},
+		"it is slow, and restarts": func(since time.Duration) (time.Duration, error) {
+			if since%time.Minute > 55*time.Second {
+				return 0, errDown
+			}
+			return 1300 * ms, nil
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var (
+				mu    sync.Mutex
+				began = time.Now()
+				idle  = began
+			)
+			try := func(ctx context.Context) error {
+				mu.Lock()
+				takes, err := page(time.Since(began))
+				takes += max(time.Until(idle), 0)
+				idle = time.Now().Add(takes)
+				mu.Unlock()
+				return answers(takes, err)(ctx)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			c := config.Check{Interval: time.Second, Timeout: 1500 * ms, Rise: 1, Fall: 1}
+			next := time.NewTimer(0)
+			run := hedging(ctx, try, time.Second, func() { next.Reset(c.Interval) })
+			follow(ctx, c, run, next, State{}, func(s State) { require.NotContains(t, s.Reason, "timed out", name) })
+		})
+	}
 }
 
 // A rate limit counts the second request, so the next run keeps its distance.
