@@ -239,13 +239,15 @@ func TestLockIsTakenBackWithASlowWitness(t *testing.T) {
 	}
 }
 
-// The owner's watch does not show its own transfer yet.
+// The owner's watch does not show its own transfer before the owner has given up on the successor.
 func TestLockIsTakenBackWhileTheWatchIsLate(t *testing.T) {
+	const stopIsOver = 4 * sec
 	lineupSetting{}.run(t, 2, func(t *testing.T, l lineup) {
-		l.holder.delayWatch()
+		l.holder.delayWatch(stopIsOver)
 		defer l.powerOff(l.line[0])()
 		defer forLong(terminate)(l.cluster, l.on(l.holder))()
 		assert.True(t, eventually(3*sec, func() bool { return strings.Contains(l.log.String(), "lock taken back") }), "the dead host has the lock")
+		assert.NotSame(t, l.line[0], l.holderOf(l.addr), "the dead host has the lock")
 	})
 }
 

@@ -92,10 +92,10 @@ func TestHistoryOfARemovedLock(t *testing.T) {
 }
 
 // delayWatch makes each answer of a host's watch late.
-func (h *host) delayWatch() {
+func (h *host) delayWatch(by time.Duration) {
 	h.setFate(func(r simconsul.Request) (fate simconsul.Fate) {
 		if r.Query.Has("index") {
-			fate.AnswerDelay = watchDelay
+			fate.AnswerDelay = by
 		}
 		return fate
 	})
@@ -108,7 +108,7 @@ func TestDownLacksTheDelayOfTheWatch(t *testing.T) {
 		s := newScript(t, seed, checkedConfig(1), 2)
 		s.perform(func() {
 			next, gap, pin := s.otherThan(s.owner()), s.watchGap(s.addr), s.keys.Pin(s.addr.String())
-			next.delayWatch()
+			next.delayWatch(watchDelay)
 			defer s.written(pin, kv.Nobody)()
 			time.Sleep(2 * sec)
 			defer s.written(pin, next.name)()
@@ -129,7 +129,7 @@ func TestDownOfACappedHandoverIsUnknown(t *testing.T) {
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
 			owner, gap := s.owner(), s.watchGap(s.addr)
-			s.otherThan(owner).delayWatch()
+			s.otherThan(owner).delayWatch(watchDelay)
 			s.replace(owner, terminate)
 			events := s.events()
 			assert.Greater(t, gap(), watchDelay/2)
