@@ -24,18 +24,10 @@ const (
 	checkInterval, checkTimeout = 500 * time.Millisecond, 450 * time.Millisecond
 	hookTimeout                 = 500 * time.Millisecond
 	preemptDelay                = 2 * time.Second
-
-	// checkRefresh is how often an instance refreshes its check in Consul.
-	checkRefresh = 500 * time.Millisecond
-	// checkFall is the default of fall.
-	checkFall = 2
 )
 
 // pairFirst and pairSecond are the numbers of the addresses in a group, one of each family.
 const pairFirst, pairSecond = 1, 2
-
-// together reports whether two addresses are the same, or those of the group.
-func together(i, j int) bool { return i == j || min(i, j) == pairFirst && max(i, j) == pairSecond }
 
 // none is not the number of any address.
 const none = -1
@@ -104,9 +96,6 @@ hook "events" {
 }
 
 var preempts = fmt.Sprintf("preempt = true\n  preempt_delay = %q", preemptDelay)
-
-// requires reports whether an address requires the check.
-func requires(i int) bool { return strings.Contains(settings(i), "require") }
 
 // deadMan returns the dead_man of an address. All but the last one have the default.
 func deadMan(i int) time.Duration {

@@ -18,9 +18,6 @@ const (
 // ownerFaults are the faults after which another host must serve, also in an outage.
 var ownerFaults = []Kind{HostDeath, HostDeath, Stop, Interrupt, Crash, Freeze, Carrier, HostStall, ServiceDown}
 
-// failsOver reports whether an address moves without Consul. Under the cap it is only kept.
-func (o options) failsOver(i int) bool { return o.failover && keeps(i) && o.maxARPRate == 0 }
-
 // schedule returns the faults of a run.
 func (o options) schedule() []Group {
 	of := append(kindsOf(o.world, o.keep), restarts...)

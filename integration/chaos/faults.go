@@ -33,7 +33,7 @@ func (l *chaosLab) apply(ctx context.Context, f Fault) error {
 	if f.Owner || f.Leader {
 		l.journal.note("FAULT", "%d hits %s", f.Number, n.Name)
 	}
-	return l.monitor.during(f, n, func() error { return l.applyTo(ctx, f, n) })
+	return l.applyTo(ctx, f, n)
 }
 
 // applyTo is apply with the node that the fault hits, if it hits one.

@@ -33,9 +33,6 @@ func (l *chaosLab) supervise(n *node, violated reportViolation) (err error) {
 			if e.Code == exitConflict {
 				problems = append(problems, l.foreign.exited(output)...)
 			}
-			if err := l.monitor.exited(n); err != nil && (e.Code == exitLost || e.Code == exitConflict) {
-				problems = append(problems, err.Error())
-			}
 			for _, problem := range problems {
 				violated("exit", "process %d on %s exited with %d: %s: %s", pid, n.Name, e.Code, problem, reason)
 			}

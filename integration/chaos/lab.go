@@ -42,7 +42,6 @@ type chaosLab struct {
 	fourth    *node      // nil, unless it is to become a former member
 	instances []instance // that were started
 	fronts    []*lab.Front
-	monitor   *monitor
 	servers   []*machine // of Consul; those of the nodes, if the servers are there
 	foreign   foreign
 	excuses   excuses
@@ -83,7 +82,7 @@ type node struct {
 }
 
 // newChaosLab starts the lab. The instances do not run yet.
-func newChaosLab(ctx context.Context, o options, j *journal, violated reportViolation) (*chaosLab, error) {
+func newChaosLab(ctx context.Context, o options, j *journal) (*chaosLab, error) {
 	cluster := o.world.Cluster()
 	cluster.Gateway = cluster.Gateway || o.failover
 	if o.has(formerMember) {
@@ -102,9 +101,6 @@ func newChaosLab(ctx context.Context, o options, j *journal, violated reportViol
 	l.foreign.host, err = l.AddStation("stranger", 0)
 	if err == nil {
 		err = l.addNodes(ctx, o)
-	}
-	if err == nil {
-		l.monitor, err = newMonitor(l, violated)
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
@@ -142,9 +138,6 @@ func (l *chaosLab) addNodes(ctx context.Context, o options) error {
 // Close ends everything.
 func (l *chaosLab) Close() (err error) {
 	l.meter.Stop()
-	if l.monitor != nil {
-		err = l.monitor.close()
-	}
 	for _, i := range l.instances {
 		err = errors.Join(err, i.Retire())
 	}

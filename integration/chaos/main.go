@@ -1,10 +1,10 @@
 // Command chaos tries to make consul-vip break its promises: on three hosts with a real
 // Consul, whose agents there are clients or servers, it causes all kinds of faults, one after the other or two at a time, while an
-// observer asks every ten milliseconds which host has each of ten addresses, and a client uses them.
+// observer asks every ten milliseconds which host has each of ten addresses.
 //
 // The faults and their times depend only on the layout and the seed, which are printed
-// and can be given. invariants.go has what must always hold, and judge.go for how long an address
-// may be down. For every violation, chaos writes a file
+// and can be given. invariants.go has what must always hold. How soon an address must
+// return is left to the simulation. For every violation, chaos writes a file
 // with all logs, faults and observations around it.
 //
 // It exits with 0 if everything held, with 1 if not, and with 130 if it was interrupted.

@@ -28,7 +28,7 @@ const (
 	refusedPercent = 2
 	// frontPort is where the refusals come from.
 	frontPort = 8499
-	// strangersVIP is the number of the stranger's address, beyond those that are judged.
+	// strangersVIP is the number of the stranger's address, beyond those that are watched.
 	strangersVIP = vips
 )
 
@@ -120,7 +120,7 @@ func (l *chaosLab) joinAndDie(ctx context.Context, violated reportViolation) err
 	return err
 }
 
-// annoy starts the nuisances that need a settled cluster, and the judge.
+// annoy starts the nuisances that need a settled cluster.
 func (r *run) annoy(ctx context.Context) error {
 	if r.has(formerMember) {
 		r.journal.note("FAULT", "%s joins and dies", r.lab.fourth.Name)
@@ -131,7 +131,6 @@ func (r *run) annoy(ctx context.Context) error {
 			return err
 		}
 	}
-	r.lab.monitor.start(r.options)
 	if r.has(foreignTag) {
 		if err := r.lab.tagStrangersAddress(ctx); err != nil {
 			return err

@@ -58,9 +58,7 @@ func (r *run) followService(ctx context.Context, g Group) (noTarget map[int]bool
 	if err == nil {
 		r.journal.note("FAULT", "%s begins, on %s", f, owner.Name)
 		r.excuse(f, ownerLimit)
-		err = r.lab.monitor.during(f, owner, func() error {
-			return r.lab.withoutService(ctx, owner, f.VIP, func() { r.awaitGone(ctx, vipOf(f.VIP), owner) })
-		})
+		err = r.lab.withoutService(ctx, owner, f.VIP, func() { r.awaitGone(ctx, vipOf(f.VIP), owner) })
 		r.journal.note("FAULT", "%s is over: %v", f, err)
 		r.excuse(f, ownerLimit)
 	}

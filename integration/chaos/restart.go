@@ -61,7 +61,7 @@ func (g Group) promptAlone() bool { return len(g.Faults) == 1 && g.Faults[0].pro
 // adoptThrough is allFaults for a prompt restart alone. If it finds all calm, the addresses must stay on their hosts for
 // as long as the check of the previous process would have lasted. A restart ends a penalty, so those that preempt may move.
 func (r *run) adoptThrough(ctx context.Context, g Group) (noTarget map[int]bool, err error) {
-	if r.lab.monitor.calm() == nil {
+	if r.watch.calm.check(time.Now()) == nil {
 		r.watch.pin(allVIPs(), "a restart")
 		r.watch.unpin(preempting())
 		defer r.watch.pin(nil, "")

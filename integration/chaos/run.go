@@ -18,7 +18,7 @@ import (
 // has to recover first.
 const settleLimit = 90 * time.Second
 
-// calmWait is how long a single fault waits for the cluster to be calm.
+// calmWait is how long chaos waits at most for the cluster to be calm.
 const calmWait = 20 * time.Second
 
 // options says what to run.
@@ -62,7 +62,7 @@ type run struct {
 // chaos runs the faults and returns the violations.
 func chaos(ctx context.Context, o options) (found []violation, err error) {
 	r := &run{options: o, grace: grace{slower: o.slower()}}
-	r.lab, err = newChaosLab(ctx, o, &r.journal, r.violated)
+	r.lab, err = newChaosLab(ctx, o, &r.journal)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,6 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	background, stop := context.WithCancel(ctx)
 	g.Go(func() error { return r.watch.run(background) })
-	g.Go(func() error { return r.lab.monitor.run(background, r.watch) })
 	g.Go(func() error {
 		defer stop()
 		if err := r.play(ctx); err != nil {
@@ -92,7 +91,6 @@ func chaos(ctx context.Context, o options) (found []violation, err error) {
 		err = errors.Join(err, r.writeWholeLog())
 	}
 	r.summary.print(o.out)
-	r.lab.monitor.print(o.out)
 	r.lab.printRates(o.out)
 	r.lab.excuses.print(o.out)
 	return r.violations, err
@@ -122,8 +120,8 @@ func (r *run) play(ctx context.Context) error {
 		if r.limit > 0 && time.Since(began) > r.limit || lab.Sleep(ctx, g.Pause) != nil {
 			break
 		}
-		if settled && (len(g.Faults) == 1 || r.failover && kinds[g.Faults[0].Kind].outage()) {
-			r.awaitCalm(ctx) // otherwise the fault is one of several
+		if settled && (g.outageAlone() || g.promptAlone()) {
+			r.awaitCalm(ctx) // these must move nothing, so no earlier fault may still move an address
 		}
 		settled = g.Settle
 		if err := r.group(ctx, g); err != nil {
@@ -152,6 +150,7 @@ func (r *run) group(ctx context.Context, g Group) error {
 		return fmt.Errorf("%s: %w", g, err)
 	}
 	over := time.Now()
+	r.watch.calm.stir(over)
 	if g.Settle {
 		if err := r.settle(ctx); err != nil {
 			return err
@@ -245,11 +244,11 @@ func (r *run) settle(ctx context.Context) error {
 	return nil
 }
 
-// awaitCalm waits until the judge excuses nothing any more, or for calmWait.
+// awaitCalm waits until no fault has an effect any more, or for calmWait.
 func (r *run) awaitCalm(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, calmWait)
 	defer cancel()
-	_ = lab.Await(ctx, r.lab.monitor.calm)
+	_ = lab.Await(ctx, func() error { return r.watch.calm.check(time.Now()) })
 }
 
 // finish stops every instance and waits until no address is bound.
@@ -258,7 +257,6 @@ func (r *run) finish(ctx context.Context) error {
 		return err
 	}
 	r.awaitCalm(ctx) // for the late effects of the last fault
-	r.lab.monitor.stop()
 	r.begin("the end: all instances are stopped")
 	r.grace.extend(time.Now(), time.Hour)
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)

@@ -28,6 +28,7 @@ type watch struct {
 	grace    *grace
 	keeping  []netip.Addr // those with on_outage = "keep"
 	violated reportViolation
+	calm     calm
 
 	mu       sync.Mutex // guards all following fields
 	answers  map[netip.Addr]*answers
@@ -139,6 +140,7 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 		w.lab.journal.note("consul", "has a quorum: %t (%v)", known, err)
 	}
 	if err != nil {
+		w.calm.stir(now)
 		w.grace.extend(now, ownerLimit)
 		for b := range o.since { // a host that stands in needs no lock meanwhile
 			if o.longer[b.vip] > 0 {
@@ -155,7 +157,11 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 	if !maps.Equal(consul.members, w.consul.members) {
 		w.lab.journal.note("consul", "members: %v", slices.Sorted(maps.Keys(consul.members)))
 	}
+	changed := consul.ranking != w.consul.ranking
 	w.consul = consul
+	if changed || w.agree() != nil {
+		w.calm.stir(now)
+	}
 	bound := maps.Clone(w.bound)
 	for _, vip := range w.keeping {
 		if consul.locks[vip] == "" { // a keeper serves until another member has the lock
@@ -165,23 +171,6 @@ func (w *watch) lookAtConsul(ctx context.Context, o *orphans) {
 	for _, b := range o.look(now, bound, consul.locks) {
 		w.violated("address without lock", "%s has been bound on %s for more than %v while %q holds the lock", b.vip, b.host, orphanLimit+o.longer[b.vip], consul.locks[b.vip])
 	}
-}
-
-// consulState returns the state that was read last.
-func (w *watch) consulState() consulState {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.consul
-}
-
-// shared reports for each address whether more than one kernel has it.
-func (w *watch) shared() (shared [vips]bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for i := range shared {
-		shared[i] = len(w.bound[vipOf(i)]) > 1
-	}
-	return shared
 }
 
 // settled returns an error unless every instance is a member, every address has one
@@ -195,13 +184,6 @@ func (w *watch) settled() error {
 		}
 	}
 	return w.agree()
-}
-
-// steady is settled without the observer's short silences, of which a busy machine makes many.
-func (w *watch) steady() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.agree() == nil
 }
 
 // agree returns an error unless the processes, the wire, the kernels and Consul agree. w.mu must be locked.

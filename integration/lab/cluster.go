@@ -108,8 +108,7 @@ func (c *Cluster) ready(a *ConsulAgent) error {
 	if voters != len(c.Servers) {
 		return fmt.Errorf("%d of %d servers are ready", voters, len(c.Servers))
 	}
-	_, err = a.Alive(context.Background())
-	return err
+	return a.Alive(context.Background())
 }
 
 // Leader returns the server that is the cluster's leader, as the first server that

@@ -94,27 +94,18 @@ func (a *ConsulAgent) Signal(sig os.Signal) error { return a.current().Signal(si
 // Thaw undoes Freeze.
 func (a *ConsulAgent) Thaw() error { return a.Signal(syscall.SIGCONT) }
 
-// Alive returns the index of Serf's check of the agent's node. It fails unless a leader with a quorum takes the node
-// for alive, as a new session requires.
-func (a *ConsulAgent) Alive(ctx context.Context) (index uint64, err error) {
+// Alive fails unless a leader with a quorum takes the agent's node for alive, as a new session requires.
+func (a *ConsulAgent) Alive(ctx context.Context) error {
 	checks, _, err := a.API.Health().Node(a.Host.Name, (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx))
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if c := SerfCheck(checks); c != nil && c.Status == api.HealthPassing {
-		return c.ModifyIndex, nil
-	}
-	return 0, errors.New("its node is not alive in the catalog")
-}
-
-// SerfCheck returns Serf's check among those of a node, or nil.
-func SerfCheck(checks api.HealthChecks) *api.HealthCheck {
 	for _, c := range checks {
-		if c.CheckID == "serfHealth" {
-			return c
+		if c.CheckID == "serfHealth" && c.Status == api.HealthPassing {
+			return nil
 		}
 	}
-	return nil
+	return errors.New("its node is not alive in the catalog")
 }
 
 // PID returns the process ID of the agent that was started last.

@@ -38,7 +38,7 @@ func (s *Scene) StartAllOrRetry(c Config) []*lab.Process {
 // consulAnswers reports whether the leader answers through each host's Consul agent.
 func (s *Scene) consulAnswers(ctx context.Context) bool {
 	for _, a := range s.Cluster.Agents {
-		if _, err := a.Alive(ctx); err != nil {
+		if err := a.Alive(ctx); err != nil {
 			return false
 		}
 	}

@@ -1,5 +1,5 @@
 // Package availability says for how long an address may be down, and judges what a client saw by that. The
-// simulation and chaos share it, and docs/internals/bounds.md shows its table. It does no I/O and reads no clock.
+// simulation uses it, and docs/internals/bounds.md shows its table. It does no I/O and reads no clock.
 package availability
 
 import "time"

@@ -21,9 +21,6 @@ func (o *Outage) Note(now time.Duration) {
 	o.seen = now
 }
 
-// Lengthen adds time that the judge's clock has left out. The agents' timers have run meanwhile.
-func (o *Outage) Lengthen(d time.Duration) { o.began -= d }
-
 // Felt reports whether the host lacks Consul, or may still be without a session.
 func (o Outage) Felt(now time.Duration) bool { return o.seen != 0 && now-o.seen <= rejoins }
 
