@@ -40,7 +40,7 @@ func served(s *scene.Scene, by *lab.Host) scene.Condition {
 // TestServiceDies has the service behind the address fail in every way. The address goes to
 // a host where it works, as in a planned move.
 func TestServiceDies(t *testing.T) {
-	parsed, err := config.Texts{"web.hcl": []byte(scene.CheckWeb+scene.Block(scene.IPv4.Addr(0), scene.RequireWeb))}.Load(nil, "web.hcl")
+	parsed, err := config.Texts{"web.hcl": []byte(scene.CheckWeb + scene.Block(scene.IPv4.Addr(0), scene.RequireWeb))}.Load(nil, "web.hcl")
 	require.NoError(t, err)
 	timedOut := fmt.Sprint("timed out after ", parsed.Checks[0].Timeout)
 	for name, fault := range map[string]struct {
