@@ -51,14 +51,14 @@ func sentToHTTPS(err error) bool {
 	return refused && status.Code == http.StatusBadRequest && strings.Contains(status.Body, "HTTPS server")
 }
 
-// Plain returns the text of an error for people. Of an outage it has the reason, without the URL or the words
-// in which Consul's client wraps it. It returns "" for nil.
+// Plain returns the text of an error for people. It leaves out the URL, which may have a session's ID, and the words
+// in which Consul's client wraps an outage. It returns "" for nil.
 func Plain(err error) string {
 	if err == nil {
 		return ""
 	}
 	request, sent := errors.AsType[*url.Error](err)
-	if sent && IsOutage(err) {
+	if sent {
 		return strings.Replace(err.Error(), request.Error(), unanswered(request), 1)
 	}
 	status, refused := errors.AsType[api.StatusError](err)
