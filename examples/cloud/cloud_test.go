@@ -158,7 +158,7 @@ type api interface {
 // Other events are not for these hooks. They do not even need their settings.
 func TestOtherEvents(t *testing.T) {
 	for _, script := range []string{"hetzner.sh", "exoscale.sh"} {
-		for _, event := range []string{"pre_release", "unfit", "fit", "an_event_of_the_future", ""} {
+		for _, event := range []string{"lost", "pre_release", "unfit", "fit", "an_event_of_the_future", ""} {
 			t.Run(script+"/"+event, func(t *testing.T) {
 				hook{script, nil}.succeeds(t, event, "")
 			})

@@ -117,11 +117,11 @@ func TestExoscaleFailures(t *testing.T) {
 		{cloudapi.Locked, attaching + "HTTP 423: there is already an action running"},
 		{cloudapi.FailedTask, attaching + "the operation ended with failure: the instance is busy (busy)"},
 	}
-	for event, tests := range map[string][]fault{"acquired": append(reading, changing...), "lost": changing} {
+	for event, tests := range map[string][]fault{"acquired": append(reading, changing...), "released": changing} {
 		for _, test := range tests {
 			t.Run(event+"/"+string(test.fault), func(t *testing.T) {
 				before, after, want := []string{second}, []string{mine}, test.want
-				if event == "lost" {
+				if event == "released" {
 					before, after = []string{mine, second}, []string{second}
 					want = strings.ReplaceAll(want, "attaching Elastic IP 203.0.113.10 to", "detaching Elastic IP 203.0.113.10 from")
 				}
@@ -187,7 +187,7 @@ func TestExoscaleDetachedMeanwhile(t *testing.T) {
 
 func TestExoscaleDetach(t *testing.T) {
 	const untouched = "Elastic IP 203.0.113.10 is not attached to instance " + mine
-	for _, event := range []string{"released", "lost", "conflict"} {
+	for _, event := range []string{"released", "conflict"} {
 		t.Run(event, func(t *testing.T) {
 			zone, hook := exoscale(t, []string{mine, second}, func(c *cloudapi.ExoscaleConfig) { c.Polls = 1 })
 			hook.succeeds(t, event, "detached Elastic IP 203.0.113.10 from instance "+mine)

@@ -205,8 +205,9 @@ find_server() {
 	esac
 }
 
+# It does nothing on "lost": a host that has lost Consul may be the only one that still serves.
 case ${CONSUL_VIP_HOOK_EVENT-} in
-acquired | released | lost | conflict) ;;
+acquired | released | conflict) ;;
 *) exit 0 ;;
 esac
 address=${CONSUL_VIP_HOOK_ADDRESS:?}

@@ -120,11 +120,11 @@ func TestHetznerFailures(t *testing.T) {
 		{cloudapi.Locked, "assigning Floating IP 4711 (203.0.113.10) to server 42: HTTP 423: there is already an action running (locked)"},
 		{cloudapi.FailedTask, "assigning Floating IP 4711 (203.0.113.10) to server 42: Action failed (action_failed)"},
 	}
-	for event, tests := range map[string][]fault{"acquired": append(reading, changing...), "lost": changing} {
+	for event, tests := range map[string][]fault{"acquired": append(reading, changing...), "released": changing} {
 		for _, test := range tests {
 			t.Run(event+"/"+string(test.fault), func(t *testing.T) {
 				owner, want := int64(there), test.want
-				if event == "lost" {
+				if event == "released" {
 					owner = here
 					want = strings.ReplaceAll(want, "assigning Floating IP 4711 (203.0.113.10) to", "unassigning Floating IP 4711 (203.0.113.10) from")
 				}
@@ -198,7 +198,7 @@ func TestHetznerMistakes(t *testing.T) {
 
 func TestHetznerUnassign(t *testing.T) {
 	const untouched = "Floating IP 4711 (203.0.113.10) is not assigned to server 42"
-	for _, event := range []string{"released", "lost", "conflict"} {
+	for _, event := range []string{"released", "conflict"} {
 		t.Run(event, func(t *testing.T) {
 			project, hook := hetzner(t, here, func(c *cloudapi.HetznerConfig) { c.Polls = 1 })
 			hook.succeeds(t, event, "unassigned Floating IP 4711 (203.0.113.10) from server 42")
