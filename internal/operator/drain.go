@@ -57,7 +57,7 @@ func (o *Operator) Drain(ctx context.Context, node string) (Drained, error) {
 		case !s.Drained(node) && !s.Filtered:
 			return Drained{}, fmt.Errorf("draining %s: %w: it is not drained", node, errOverruled)
 		}
-		allowForHooks(ctx, s, d.unmoved())
+		o.patience.allowForHooks(s, d.unmoved())
 	}
 	return d.unfinished(s, err, context.Cause(ctx))
 }

@@ -36,13 +36,15 @@ var errOverruled = errors.New("another client has overridden the request")
 const writeTimeout = 5 * time.Second
 
 // Operator sees and steers the agents below a prefix. Its methods are safe for
-// concurrent use.
+// concurrent use, except after [Operator.WithPatience].
 //
 // Seeing needs read access to the keys, and to sessions for the name of a foreign
 // one; steering needs write access to the keys.
 type Operator struct {
 	consul *consul.Client
 	keys   kv.Keys
+
+	patience *patience // nil without WithPatience
 
 	foreign atomic.Pointer[map[string]consul.Session] // those that hold foreign locks, by ID
 }
@@ -216,10 +218,10 @@ func (o *Operator) await(ctx context.Context, vip string, done func(*kv.State) b
 	for s, err := range o.states(ctx) {
 		failed = err
 		if err != nil {
-			allowForHooks(ctx, nil, nil)
+			o.patience.allowForHooks(nil, nil)
 			continue
 		}
-		allowForHooks(ctx, s, s.Together(vip))
+		o.patience.allowForHooks(s, s.Together(vip))
 		last = s
 		if done(s) {
 			return s, nil

@@ -19,26 +19,24 @@ type patience struct {
 	suspended bool
 }
 
-type patienceKey struct{}
-
-// WithPatience is like [context.WithTimeoutCause] for one command at a time. But a hook that attaches an address has its own timeout,
-// so the limit begins anew when that hook has succeeded, or has failed too often.
-func WithPatience(parent context.Context, limit time.Duration, cause error) (context.Context, context.CancelFunc) {
+// WithPatience is like [context.WithTimeoutCause] for o's next command. But a hook that attaches an address has its own timeout,
+// so the limit begins anew when that hook has succeeded, or has failed too often. From now on, o runs one command at a time.
+func (o *Operator) WithPatience(parent context.Context, limit time.Duration, cause error) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	p := &patience{limit: limit, timer: time.AfterFunc(limit, func() { cancel(cause) })}
-	return context.WithValue(ctx, patienceKey{}, p), func() {
+	o.patience = p
+	return ctx, func() {
 		p.timer.Stop()
 		cancel(nil)
 	}
 }
 
-// allowForHooks suspends or resumes the limit of [WithPatience], if ctx has one. s is nil if Consul does not answer.
-func allowForHooks(ctx context.Context, s *kv.State, vips []string) {
-	p, ok := ctx.Value(patienceKey{}).(*patience)
+// allowForHooks suspends or resumes the limit, unless p is nil. s is nil if Consul does not answer.
+func (p *patience) allowForHooks(s *kv.State, vips []string) {
 	suspend := s != nil && slices.ContainsFunc(vips, func(vip string) bool {
 		return s.Attaching(vip) && s.FailingMeans(vip).Kind != kv.Unattached
 	})
-	if !ok || suspend == p.suspended {
+	if p == nil || suspend == p.suspended {
 		return
 	}
 	p.suspended = suspend

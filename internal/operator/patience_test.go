@@ -48,7 +48,7 @@ func TestCommandsWaitForTheHook(t *testing.T) {
 					f.hold("h1")
 					after(time.Second, func() { f.attach("h2") })
 					after(26*time.Second, func() { test.happens(f) })
-					ctx, cancel := WithPatience(context.Background(), limit, errTime)
+					ctx, cancel := o.WithPatience(context.Background(), limit, errTime)
 					defer cancel()
 					began := time.Now()
 					err := command(ctx, o)
