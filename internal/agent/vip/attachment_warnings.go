@@ -88,9 +88,10 @@ func (w *AttachWarnings) succeeded(v *config.VIP) {
 	}
 }
 
-// lift ends the warning when a lock arrives, so that the hook gets all its tries: an operator may have repaired it. It reports whether the
-// lock may still show a warning.
-func (w *AttachWarnings) lift(v *config.VIP) (stale bool) {
+// lift ends the warning of an address whose lock this host has just acquired. An operator may have repaired the hook and moved the
+// address here, and the old warning would send it away before the hook has run. lift reports whether there was a warning, which the
+// caller must then take off the lock.
+func (w *AttachWarnings) lift(v *config.VIP) (had bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	one := w.byUnit[unitOf(v)]

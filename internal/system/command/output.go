@@ -29,7 +29,8 @@ func capture(cmd *exec.Cmd) (drain func() string, _ error) {
 	if err != nil {
 		return nil, fmt.Errorf("making a pipe for the output: %w", err)
 	}
-	// The pipe has no name, so only who may inspect one of its processes can open it. Most programs do not need the mode.
+	// This mode is safe, because the pipe has no path: it can be opened only through /proc, by a user who may inspect a process that
+	// has it. A failure is ignored, because only a script that opens its output anew needs the mode.
 	_ = w.Chmod(0o666)
 	cmd.Stdout = w
 	cmd.Stderr = w
