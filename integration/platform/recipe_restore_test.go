@@ -39,9 +39,18 @@ func TestRestoreOfTheManual(t *testing.T) {
 	r.Pass(scene.Slack)
 	deletesOldTokens()
 
+	restore := asManager + r.page.next("tokens=")
+	r.does(r.systems[1], "cp "+tokenFile+" /run/token; : >"+tokenFile)
+	for _, shell := range []string{"bash", "zsh"} {
+		out, _ := r.pastes(shell, restore)
+		r.NotContains(out, "Restored snapshot")
+		r.Contains(out, "h2 has no token")
+	}
+	r.does(r.systems[1], "cp /run/token "+tokenFile)
+
 	r.RestartClient()
 	began := time.Now()
-	out, _ := r.pastes("bash", asManager+r.page.next("consul snapshot restore"))
+	out, _ := r.pastes("bash", restore)
 	r.Contains(out, "Restored snapshot")
 	r.Equal(1, strings.Count(out, "SecretID is already in use"), out)
 	deletesOldTokens()
