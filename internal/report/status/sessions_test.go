@@ -1,6 +1,7 @@
 package status
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -33,4 +34,9 @@ func TestStatusHasNoWholeSession(t *testing.T) {
 	_, body := get(handler(&agent{snapshot: Snapshot{Keys: keys, Transitions: []Transition{{Reason: reason}}}}, nil), Path)
 	assert.Equal(t, 2, strings.Count(body, `"session": "1f0c9a2b"`), body)
 	assert.NotContains(t, body, sessionID[:9])
+}
+
+func TestReadinessHasNoWholeSession(t *testing.T) {
+	_, body := get(handler(&agent{ready: errors.New(`invalid session "` + sessionID + `"`)}, nil), "/readyz")
+	assert.Equal(t, "invalid session \"1f0c9a2b\"\n", body)
 }
