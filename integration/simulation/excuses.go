@@ -154,6 +154,11 @@ var excuses = []*excuse{
 		covers: "its group, if no other host can serve it", bound: bound{lasts: holdOff}, manual: "docs/reference/placement.md#pins-drains-and-releases",
 	},
 	{
+		name: "hook before an exit", down: situation.waitsForHook,
+		when:   "a host runs a hook for an address that it has lost by a fault, for which its process may exit",
+		covers: "those that no other host can serve", bound: whileItLasts, manual: noBounds,
+	},
+	{
 		name: "contested address", down: situation.leftAlone,
 		when:   "another machine has claimed an address, and the lock is free",
 		covers: "that address", bound: bound{lasts: contestedFor}, manual: noBounds,

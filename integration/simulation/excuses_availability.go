@@ -28,10 +28,26 @@ func (s situation) lacksConsul() bool {
 func (s situation) waitsToSend() bool       { return s.waitsFor((*host).couldNotSend) }
 func (s situation) waitsAfterRelease() bool { return s.waitsFor((*host).holdsOff) }
 
+func (s situation) waitsForHook() bool {
+	return s.waitsFor(func(h *host, _ netip.Addr) bool { return s.hookDelaysExit(h) })
+}
+
 // waitsFor reports whether no host can serve the address, and one could but for a handicap.
 func (s situation) waitsFor(handicap func(*host, netip.Addr) bool) bool {
 	return s.anyHost(func(h *host) bool { return handicap(h, s.addr) && s.mayTake(h, s.addr) }) &&
-		!s.anyHost(func(h *host) bool { return s.canServe(h, s.addr) })
+		!s.anyHost(func(h *host) bool { return s.isReady(h) })
+}
+
+// isReady reports whether a host can serve the address, and no hook keeps its next process from starting.
+func (s situation) isReady(h *host) bool { return s.canServe(h, s.addr) && !s.hookDelaysExit(h) }
+
+// hookDelaysExit reports whether a host runs a hook for an address that it has lost by a fault, for which its process may exit.
+func (s situation) hookDelaysExit(h *host) bool {
+	p := h.latest.Load()
+	return p != nil && slices.ContainsFunc(s.addrs, func(lost netip.Addr) bool {
+		endsProcess := func(fault *hit) bool { return fault.exits && fault.struck[lost] }
+		return p.diary.runsFor(lost) && !slices.Contains(s.ownersOf(lost), h) && slices.ContainsFunc(s.judge.hits, endsProcess)
+	})
 }
 
 func (s situation) leftAlone() bool { return s.allBackOff(s.addr) }
@@ -42,7 +58,7 @@ func (s situation) lacksGateway() bool {
 		return false
 	}
 	alone := s.alone.Load()
-	needsBid := !s.anyHost(func(h *host) bool { return s.canServe(h, s.addr) && s.reachesConsul(h) })
+	needsBid := !s.anyHost(func(h *host) bool { return s.isReady(h) && s.reachesConsul(h) })
 	return (needsBid && !alone) || slices.ContainsFunc(s.net.kernels, func(k *kernel) (silent bool) {
 		s.locked(func() { silent = (!k.reachable() || k.mute) && !(alone && k.own == s.net.router) })
 		return silent && (s.erased() || s.had(k.name, s.addr, s.past.served-s.feltFor()))
@@ -80,7 +96,7 @@ func (s situation) outsiderDistrusted() bool {
 		return reaches && h.asksConsul(s.addr) && !slices.ContainsFunc(h.ownChecks(s.addr), isLocal)
 	}
 	return slices.ContainsFunc(s.ownersOf(s.addr), distrusts) &&
-		!s.anyHost(func(h *host) bool { return s.reachesConsul(h) && s.canServe(h, s.addr) && h.fitFor(s.addr) })
+		!s.anyHost(func(h *host) bool { return s.reachesConsul(h) && s.isReady(h) && h.fitFor(s.addr) })
 }
 
 // The host check is slow.

@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -30,8 +28,7 @@ func (c *cluster) hookTimeout() time.Duration {
 
 // diary is what the hooks of a process were told. It is safe for concurrent use.
 type diary struct {
-	p       *process
-	exiting atomic.Bool
+	p *process
 
 	mu      sync.Mutex // guards all following fields
 	rand    *rand.Rand
@@ -97,24 +94,11 @@ func (d *diary) toldFitness(addr netip.Addr) config.HookEvent {
 	return d.fitness[addr.String()]
 }
 
-// Write reads a line of the process's log, which is all that shows an exit before it has happened.
-func (d *diary) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte("exiting because of this address")) {
-		d.exiting.Store(true)
-	}
-	return len(line), nil
-}
-
-// delaysExit reports whether the process exits for a loss or a conflict, and still waits for the hook that it tells of that.
-func (d *diary) delaysExit() bool {
+// runsFor reports whether the program of a hook runs for an address.
+func (d *diary) runsFor(addr netip.Addr) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for addr, runs := range d.running {
-		if runs && d.exiting.Load() && (d.last[addr] == config.HookLost || d.last[addr] == config.HookConflict) {
-			return true
-		}
-	}
-	return false
+	return d.running[addr.String()]
 }
 
 // begin judges what a program is told.
@@ -151,6 +135,9 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 		d.last[addr] = event
 	}
 	takes = pick(d.rand, 0, ms, 20*ms, 20*ms, c.hookTimeout()/2, time.Hour)
+	if event == c.hangsAt {
+		takes = time.Hour
+	}
 	if d.rand.IntN(4) == 0 {
 		fails = errHook
 	}

@@ -137,7 +137,6 @@ func (c *cluster) works(h *host) bool {
 	p := h.process
 	runs := h.runs() && p.stopped == 0 && p.gate.ctx.Err() == nil && c.log.elapsed()-p.began > settleStep
 	c.mu.Unlock()
-	runs = runs && !p.diary.delaysExit()
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	k := h.kernel

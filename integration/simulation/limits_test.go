@@ -27,6 +27,11 @@ func withFailover(s script) {
 	s.base.VIPs[0].OnOutage = config.OutageFailover
 }
 
+func withHookThatHangsAtALoss(s script) {
+	s.base.Hooks = hooks
+	s.hangsAt = config.HookLost
+}
+
 // showings are limits that random faults seldom or never reach, mostly because those end too soon.
 var showings = []showing{
 	{stallWithoutWitness, 2, withoutGateway, func(s script, owner *host) {
@@ -99,6 +104,11 @@ var showings = []showing{
 		defer s.begin("terminate for long", s.otherThan(owner))()
 		s.awaitQuiet()
 		s.suffers("release", owner, 15*sec)
+	}},
+	{"hook before an exit", 2, withHookThatHangsAtALoss, func(s script, owner *host) {
+		defer s.begin("terminate for long", s.otherThan(owner))()
+		s.awaitQuiet()
+		s.suffers("key deleted", owner, outlasts)
 	}},
 	{"silent gateway", 2, nil, func(s script, owner *host) {
 		defer s.begin("router down", owner)()
