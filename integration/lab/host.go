@@ -203,6 +203,10 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 	return h.ns.dial(ctx, network, address)
 }
 
+// Connect is [Host.Dial] for an IPv4 address that may not answer at once. It holds up no other call, and the first write
+// waits for the handshake.
+func (h *Host) Connect(to netip.AddrPort) (net.Conn, error) { return h.ns.connect(to) }
+
 // Listen opens a listener on the host.
 func (h *Host) Listen(network, address string) (net.Listener, error) {
 	return h.ns.listen(network, address)

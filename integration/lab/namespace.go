@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
 	"runtime"
 
 	"github.com/vishvananda/netlink"
@@ -105,6 +107,24 @@ func (n *namespace) dial(ctx context.Context, network, address string) (net.Conn
 		return err
 	})
 	return conn, err
+}
+
+// connect begins a TCP connection to an IPv4 address, and leaves the handshake to the kernel.
+func (n *namespace) connect(to netip.AddrPort) (net.Conn, error) {
+	var fd int
+	err := n.do(func() (err error) {
+		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	socket := os.NewFile(uintptr(fd), to.String())
+	defer socket.Close() // the connection has a copy
+	if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: to.Addr().As4(), Port: int(to.Port())}); err != nil && !errors.Is(err, unix.EINPROGRESS) {
+		return nil, err
+	}
+	return net.FileConn(socket)
 }
 
 // listen opens a listener within the namespace.

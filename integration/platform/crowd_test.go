@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"slices"
 	"strings"
@@ -88,7 +88,7 @@ func (c *crowd) visit(address string) request {
 
 // fetch does without http.Client, which writes and reads at the same time, and so may report a reset as another error.
 func (c *crowd) fetch(address string, deadline time.Time) (string, error) {
-	conn, err := c.dial(address, deadline)
+	conn, err := c.scene.Client.Connect(netip.MustParseAddrPort(address))
 	if err != nil {
 		return "", err
 	}
@@ -107,21 +107,6 @@ func (c *crowd) fetch(address string, deadline time.Time) (string, error) {
 	}
 	page, err := io.ReadAll(resp.Body)
 	return string(page), err
-}
-
-// dial repeats a lost first packet after a second, as Linux does. It cannot leave that to the kernel, because a host
-// of the lab dials one connection at a time.
-func (c *crowd) dial(address string, deadline time.Time) (net.Conn, error) {
-	for {
-		again := time.Now().Add(time.Second)
-		ctx, cancel := context.WithTimeout(context.Background(), 2*visitorsApart)
-		conn, err := c.scene.Client.Dial(ctx, "tcp", address)
-		cancel()
-		if !os.IsTimeout(err) || again.After(deadline) {
-			return conn, err
-		}
-		time.Sleep(time.Until(again))
-	}
 }
 
 // gets is met when a visitor who arrives from now on has been served a page with this text.

@@ -140,8 +140,9 @@ func TestDeployWithACauseOutsideTheJob(t *testing.T) {
 			d.does(b, commands)
 		}
 	}
-	recovers := func() {
+	repairs := func(commands string) { // also before a story is tried again
 		d.T.Helper()
+		onAll(commands)
 		d.AwaitWithin(2*scene.Soon, d.prints(d.first, d.operator+d.command(goodSite, "-dry-run"), ""))
 		d.passes(d.changed(goodSite))
 	}
@@ -152,6 +153,7 @@ func TestDeployWithACauseOutsideTheJob(t *testing.T) {
 		dir := t.TempDir()
 		expired := lab.Certificate{Cert: filepath.Join(dir, "client.pem"), Key: filepath.Join(dir, "client-key.pem")}
 		d.NoError(d.certificates.Issue(expired, time.Now().Add(-time.Minute)))
+		defer repairs("cp /etc/nomad-tls/client* /etc/consul-vip-tls")
 		d.visited(func() {
 			for _, b := range d.systems {
 				write(b, "/etc/consul-vip-tls/client.pem", scene.ReadFile(t, expired.Cert))
@@ -159,12 +161,11 @@ func TestDeployWithACauseOutsideTheJob(t *testing.T) {
 			}
 			d.Await(d.prints(d.first, d.operator+"! "+d.command(goodSite, "-dry-run"), "")) // Nomad checks every 5 s
 			d.refuses(`h\d is not ready: its client certificate has expired.*cause lies outside the job`, d.changed(goodSite))
-			onAll("cp /etc/nomad-tls/client* /etc/consul-vip-tls")
 		})
-		recovers()
 	})
 	d.story("an overwritten binary", func() {
 		onAll(`printf '#!/bin/sh\necho consul-vip: it is broken >&2; exit 1' | install /dev/stdin /opt/new; mv /opt/new /opt/consul-vip`)
+		defer repairs("install /usr/bin/consul-vip /opt/new; mv /opt/new /opt/consul-vip")
 		const broken = `h\d has an agent that exits: it is broken`
 		d.visited(func() {
 			d.Len(d.replaces(func() {
@@ -172,8 +173,6 @@ func TestDeployWithACauseOutsideTheJob(t *testing.T) {
 			}), 1, "the hosts that the update has reached")
 			d.refuses(broken+`.*cause lies outside the job`, d.changed(goodSite))
 		})
-		onAll("install /usr/bin/consul-vip /opt/new; mv /opt/new /opt/consul-vip")
-		recovers()
 	})
 }
 
