@@ -60,7 +60,7 @@ var troubles = []trouble{
 	{name: "varies-one-worker", lasts: 2 * time.Minute, always: habits{oneWorker: true}, play: stage.vary},
 	{name: "slow-spells-one-worker", lasts: 2 * time.Minute, always: habits{oneWorker: true}, play: stage.slowNowAndThen},
 	{name: "restart-always-slow-one-worker", lasts: 30 * sec, hosts: 2, always: habits{takes: slowerPage, oneWorker: true}, play: func(s stage, h *host) {
-		s.restartInTurn(h, s.stopServer, 2*sec)
+		s.restartInTurn(h, s.stopServer, 0)
 	}},
 	{name: "one-in-30-takes-2s", lasts: 150 * sec, always: habits{outlier: 2 * sec}},
 	{name: "rate-limit", lasts: 30 * sec, always: habits{spacing: twoASecond}},
