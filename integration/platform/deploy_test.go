@@ -270,10 +270,6 @@ func TestDeployBesideTrouble(t *testing.T) {
 	h1, h2, h3 := d.systems[0], d.systems[1], d.systems[2]
 	d.options += " -binary=/opt/consul-vip"
 	installs := func(b *scene.System) { d.does(b, "install /usr/bin/consul-vip /opt") }
-	passes := func(want, config string, flags ...string) {
-		d.T.Helper()
-		d.visitedAt(siteAddresses[:1], func() { d.Regexp(want, d.passes(config, flags...)) })
-	}
 
 	installs(h1)
 	installs(h2)
@@ -281,38 +277,38 @@ func TestDeployBesideTrouble(t *testing.T) {
 		const named = `Warning: h3 had no agent before, and cannot start the agent: .*/opt/consul-vip`
 		d.Regexp(named, d.passes(site))
 		site = d.changed(site)
-		passes(named, site)
+		d.passesUnnoticed(named, site)
 		installs(h3)
-		passes(`h3 has passed`, site)
+		d.passesUnnoticed(`h3 has passed`, site)
 	})
 	d.story("a service that was dead before", func() {
 		site += dead
 		d.Contains(d.fails(site), "10.77.0.101 has no fit owner")
-		passes(allPass+`(?s).*Warning: 10.77.0.101 had no fit owner before`, d.changed(site))
+		d.passesUnnoticed(allPass+`(?s).*Warning: 10.77.0.101 had no fit owner before`, d.changed(site))
 		site = strings.Replace(site, dead, "", 1)
-		passes(allPass, site, "-remove=10.77.0.101")
+		d.passesUnnoticed(allPass, site, "-remove=10.77.0.101")
 	})
 	d.story("a check that fails on the replicas", func() {
 		d.succeedsAsAdmin("consul-vip move 10.77.0.100 -to=h1")
 		write(h1, "/etc/primary", "")
 		primary := siteWith(`require = ["primary"]`, siteAddresses[0]) + `check "primary" { command = ["/usr/bin/test", "-e", "/etc/primary"] }`
 		d.Regexp(`h[23] can no longer serve .*\n.* replicas, add -force`, d.fails(primary))
-		passes(`(?s)(Warning: h[23] can no longer serve .*){2}h1 serves`, primary, "-force")
-		passes(allPass, site)
+		d.passesUnnoticed(`(?s)(Warning: h[23] can no longer serve .*){2}h1 serves`, primary, "-force")
+		d.passesUnnoticed(allPass, site)
 	})
 	d.story("a narrower constraint", func() {
 		const narrower = "'-constraint=node.unique.name!=h1'"
 		d.refuses(`h1 would lose its agent.*add -force`, site, narrower)
-		passes(`Warning: h1 would lose its agent(?s).*h[23] serves`, site, narrower, "-force")
+		d.passesUnnoticed(`Warning: h1 would lose its agent(?s).*h[23] serves`, site, narrower, "-force")
 		d.Await(d.prints(h1, "! pgrep -f '^/opt/consul-vip agent'", ""))
-		passes(`h1 has passed`, site)
+		d.passesUnnoticed(`h1 has passed`, site)
 	})
 	d.story("an ineligible client, and a drained one", func() {
 		d.does(h2, "nomad node eligibility -self -disable")
 		d.refuses(`h2 is ineligible in Nomad`, d.changed(site))
 		d.does(h2, "nomad node drain -self -enable -yes")
 		d.succeedsAsAdmin("consul-vip drain -node=h3")
-		passes(`(h[13] has passed\n){2}h1 serves`, d.changed(site))
+		d.passesUnnoticed(`(h[13] has passed\n){2}h1 serves`, d.changed(site))
 		d.does(h2, "nomad node drain -self -disable -yes")
 		d.succeedsAsAdmin("consul-vip undrain -node=h3")
 		d.allContend()
@@ -322,8 +318,14 @@ func TestDeployBesideTrouble(t *testing.T) {
 		off := d.systemOf(d.ByRole("follower")[1]) // never h1, which has Nomad's server
 		d.UseServerBut(off.Host)
 		d.cutsPower(off)
-		passes(`(h\d has passed\n){2}Warning: `+off.Host.Name+` is not connected`, d.changed(site))
+		d.passesUnnoticed(`(h\d has passed\n){2}Warning: `+off.Host.Name+` is not connected`, d.changed(site))
 	})
+}
+
+// passesUnnoticed requires that an update passes with this output, and costs the visitors of the first address no request.
+func (d *deployment) passesUnnoticed(want, config string, flags ...string) {
+	d.T.Helper()
+	d.visitedAt(siteAddresses[:1], func() { d.Regexp(want, d.passes(config, flags...)) })
 }
 
 // TestDeployWithAPool also has a group with on_outage = "failover".
