@@ -120,6 +120,10 @@ func allFindings() findings {
 	for _, f := range found.fleets.planned {
 		found.fleets.measured[f] = figures{consulBytes: 1, idleFrames: 2, lossFrames: 3, lossGap: float64(f.hosts)}
 	}
+	found.updates = updateResults{everything.updatePlan(), map[site]map[figure][]time.Duration{}}
+	for _, s := range found.updates.planned {
+		found.updates.measured[s] = map[figure][]time.Duration{deployed: {time.Second}, reverted: {time.Second}, runByNomad: {time.Second}}
+	}
 	runs := packetRuns{ipv4: {{ratios: []float64{1}}}, ipv6: {{ratios: []float64{1}}}}
 	cases := map[packetCase]packetRuns{{standard}: runs, {}: runs}
 	found.packets = packetCosts{cases: everything.packetPlan(), baselines: cases, runs: cases}
@@ -139,5 +143,5 @@ func TestWholePage(t *testing.T) {
 	require.LessOrEqual(t, strings.Count(page, "| "+notMeasured), 1, "the plan fills the tables")
 	require.NotContains(t, page, "failed")
 	require.NotContains(t, page, "%!", "a format without its argument")
-	require.Less(t, len(strings.Fields(page)), 2200)
+	require.Less(t, len(strings.Fields(page)), 2400)
 }
