@@ -60,6 +60,11 @@ func (c *Config) Settings() []VIP {
 	return all
 }
 
+// AnyUnbound reports whether a vip block or a pool has bind = false.
+func (c *Config) AnyUnbound() bool {
+	return slices.ContainsFunc(c.Settings(), func(v VIP) bool { return v.Unbound })
+}
+
 // Required returns the checks that an address or a pool requires.
 func (c *Config) Required() []Check {
 	names, groups := map[string]bool{}, map[string]bool{}

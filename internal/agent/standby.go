@@ -26,7 +26,7 @@ func (a *agent) standBy(found prepared) {
 		}
 		a.hooks.StandBy(events)
 	}
-	if !anyUnbound(a.cfg) {
+	if !a.cfg.AnyUnbound() {
 		post()
 		return
 	}
@@ -66,10 +66,4 @@ func isUnbound(cfg *config.Config, addr netip.Addr) bool {
 		return pool.Template.Unbound
 	}
 	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.Unbound && v.Addr() == addr })
-}
-
-// anyUnbound reports whether a vip block or a pool has bind = false.
-func anyUnbound(cfg *config.Config) bool {
-	return slices.ContainsFunc(cfg.VIPs, func(v config.VIP) bool { return v.Unbound }) ||
-		slices.ContainsFunc(cfg.Pools, func(p config.Pool) bool { return p.Template.Unbound })
 }

@@ -39,7 +39,7 @@ func limitsFor(cfg *config.Config) (l limits) {
 
 // attachTime is how long a hook may take to attach an address with bind = false.
 func attachTime(cfg *config.Config) (longest time.Duration) {
-	if !slices.ContainsFunc(cfg.Settings(), func(v config.VIP) bool { return v.Unbound }) {
+	if !cfg.AnyUnbound() {
 		return 0
 	}
 	for _, h := range cfg.Hooks {
