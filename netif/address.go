@@ -1,126 +1,145 @@
 package netif
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
+	"math"
 	"net/netip"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
-// address is one address of the host, as the kernel lists it.
-type address struct {
-	index     int           // of the interface
-	prefix    netip.Prefix  // the local address, not masked
-	subnet    netip.Prefix  // masked; of a point-to-point address, the peer's subnet
-	tag       Tag           // 0: none
-	lifetime  time.Duration // what is left of it, at least
-	permanent bool          // it has no lifetime, so this package did not bind it
-	secondary bool          // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
-	tentative bool          // IPv6: duplicate address detection has not ended, or has failed
+// Address is an address that [Host.Bind] has bound.
+type Address struct {
+	// These do not change once Bind has returned.
+	host   *Host
+	index  int // of the interface
+	prefix netip.Prefix
+	// noRoute sets IFA_F_NOPREFIXROUTE, because the subnet's route belongs to one of the host's own
+	// addresses.
+	noRoute  bool
+	removals *removals // of its subnet
+
+	refreshing sync.Mutex // held during Refresh and Extend, so that the address is in one batch at a time
+
+	mu      sync.Mutex // guards all following fields; held during each netlink request
+	unbound bool
+	counted bool    // in Host.bound
+	adding  request // the last RTM_NEWADDR, cached
+	seconds uint32  // the lifetime in adding; 0 before the first request
+	// removalsEnded is the value of removals.ended before the last Bind or Refresh.
+	removalsEnded uint64
+	removedByUs   bool
 }
 
-// floating reports whether the address has one of this package's tags.
-func (a address) floating() bool { return a.tag == AgentTag || a.tag == AnnounceTag }
-
-// perLink reports whether addr is an IPv6 link-local address. The same one on two interfaces is two
-// addresses (RFC 4007, section 5), whereas Linux answers for any other address on all interfaces.
-func perLink(addr netip.Addr) bool { return addr.Is6() && addr.IsLinkLocalUnicast() }
-
-// visibleOn reports whether the host answers for the address on an interface.
-func (a address) visibleOn(ifindex int) bool { return a.index == ifindex || !perLink(a.prefix.Addr()) }
-
-// matches reports whether a is addr, on the interface that addr's zone names, if it has one.
-func (h *Host) matches(a address, addr netip.Addr) bool {
-	return a.prefix.Addr() == addr.WithZone("") && (addr.Zone() == "" || addr.Zone() == h.nameOf(a.index))
+// Refresh extends the lifetime to end this long after now, in whole seconds rounded
+// down. It reports restored if the address was missing, because it was removed or
+// had expired, and is bound again. The error is ErrLifetime if the lifetime is out
+// of range, and nothing has changed; ErrUnbound after Unbind; ErrNoInterface if the
+// interface is gone.
+//
+// Beside other addresses, Refresh waits a millisecond so that concurrent calls share one write.
+//
+// Refresh does not check whose address it extends. If another program has bound the
+// same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
+// reports that program's request as AddressForeign, and the caller must act on it.
+func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
+	return a.renew(lifetime, &a.host.refreshes, refreshAll)
 }
 
-// addresses lists the host's addresses.
-func (h *Host) addresses() ([]address, error) { return h.dumpAddresses(unix.AF_UNSPEC, nil) }
-
-// bindingsOf returns the entries for addr, one for each interface and prefix length.
-func (h *Host) bindingsOf(addr netip.Addr) ([]address, error) {
-	found, err := h.dumpAddresses(family(addr), addr.AsSlice())
-	return slices.DeleteFunc(found, func(a address) bool { return !h.matches(a, addr) }), err
+// Extend is Refresh for an address that must not be added: if it is missing, Extend
+// reports false and changes nothing. The kernel has no request that only extends, so
+// Extend dumps first. It does add an address that is removed between the dump and the write.
+func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
+	missing, err := a.renew(lifetime, &a.host.extensions, extendAll)
+	return !missing && err == nil, err
 }
 
-// dumpAddresses lists the host's addresses. It parses only the messages that contain part,
-// which saves most of the work on a host with thousands of addresses.
-func (h *Host) dumpAddresses(family int, part []byte) ([]address, error) {
-	req := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
-	req.AddData(nl.NewIfAddrmsg(family))
-	msgs, err := h.dump(req, unix.RTM_NEWADDR)
+// renew sets the lifetime in a batch of b. A batch locks mu of all its addresses. That cannot deadlock, because
+// refreshing keeps an address in one batch at a time, and every other caller locks only one mu.
+func (a *Address) renew(lifetime time.Duration, b *batcher[*refresh], run func([]*refresh)) (missing bool, err error) {
+	seconds, err := inSeconds(lifetime)
 	if err != nil {
-		return nil, fmt.Errorf("list the host's addresses: %w", err)
+		return false, fmt.Errorf("refresh %s: %w", a.prefix, err)
 	}
-	var found []address
-	for _, m := range msgs {
-		if !bytes.Contains(m, part) {
-			continue
-		}
-		// With AF_UNSPEC the kernel also lists families other than IPv4 and IPv6.
-		if len(m) > 0 && m[0] != unix.AF_INET && m[0] != unix.AF_INET6 {
-			continue
-		}
-		a, err := parseAddress(m)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, a)
-	}
-	return found, nil
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	r := &refresh{address: a, seconds: seconds}
+	b.do(r, a.host.gatherRefreshes, run)
+	return r.missing, r.err
 }
 
-// parseAddress reads the payload of an RTM_NEWADDR or RTM_DELADDR message.
-func parseAddress(m []byte) (address, error) {
-	if len(m) < unix.SizeofIfAddrmsg {
-		return address{}, fmt.Errorf("an address message of %d bytes is too short", len(m))
-	}
-	bits := int(m[1])
-	a := address{
-		index:     int(binary.NativeEndian.Uint32(m[4:])),
-		permanent: m[2]&unix.IFA_F_PERMANENT != 0,
-		secondary: m[2]&unix.IFA_F_SECONDARY != 0, // the same bit as IFA_F_TEMPORARY
-		tentative: m[2]&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 && m[2]&unix.IFA_F_OPTIMISTIC == 0,
-	}
-	var local, peer netip.Addr
-	err := eachAttr(m[unix.SizeofIfAddrmsg:], func(typ uint16, value []byte) {
-		switch typ {
-		case unix.IFA_LOCAL:
-			local, _ = netip.AddrFromSlice(value)
-		case unix.IFA_ADDRESS:
-			peer, _ = netip.AddrFromSlice(value)
-		case unix.IFA_CACHEINFO:
-			a.lifetime = leastLifetime(value)
-		case unix.IFA_RT_PRIORITY:
-			if a.tag == 0 && !a.permanent { // an IPv6 address keeps its metric when another program replaces it
-				a.tag = tagOfMetric(value)
-			}
-		case ifaProto:
-			if len(value) == 1 {
-				a.tag = Tag(value[0])
-			}
-		}
-	})
+// RemovedByUs reports whether this Host may itself have caused the address to be missing at the last Refresh,
+// by removing another address of the same subnet.
+func (a *Address) RemovedByUs() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.removedByUs
+}
+
+// Taken checks whether another program of this host has bound the address. It
+// returns a *ForeignError if so, nil if not, and another error if the dump
+// fails. An address of ours always has a lifetime, so a permanent one is foreign.
+func (a *Address) Taken() error {
+	found, err := a.host.bindingsOf(a.prefix.Addr())
 	if err != nil {
-		return address{}, err
+		return err
 	}
-	// IPv4 messages have both attributes. IPv6 messages have IFA_LOCAL only if the
-	// address has a peer.
-	if !local.IsValid() {
-		local = peer
+	for _, f := range found {
+		if f.permanent && f.visibleOn(a.index) {
+			return a.host.foreign(f)
+		}
 	}
-	if !peer.IsValid() {
-		peer = local
+	return nil
+}
+
+// Unbind removes the address from the kernel. It returns nil if the address is
+// already gone. As soon as Unbind has started, no Refresh or Extend binds the address again.
+// After an error it may be called again.
+//
+// Unbind is a single request. It also removes the same address on the same
+// interface if another program has bound it since, because a moment later another
+// host may own it.
+func (a *Address) Unbind() error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.counted {
+		a.host.bound.Add(-1)
 	}
-	a.prefix = netip.PrefixFrom(local, bits)
-	a.subnet = netip.PrefixFrom(peer, bits).Masked()
-	if !a.prefix.IsValid() || !a.subnet.IsValid() {
-		return address{}, fmt.Errorf("an address message has no valid address with a prefix length of %d", bits)
+	a.unbound, a.counted = true, false
+	return a.host.remove(a.index, a.prefix)
+}
+
+// checkBound returns ErrUnbound after Unbind. The caller has locked mu.
+func (a *Address) checkBound(activity string) error {
+	if a.unbound {
+		return fmt.Errorf("%s %s: %w", activity, a.prefix, ErrUnbound)
 	}
-	return a, nil
+	return nil
+}
+
+// request returns the request that adds the address for a number of seconds. The caller holds mu,
+// or has not shared the Address yet.
+func (a *Address) request(seconds uint32, flags int) request {
+	if seconds != a.seconds {
+		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tagAttr, seconds, flags)
+		if a.noRoute {
+			// This attribute replaces the flags of the header, which has no room for the second one.
+			a.adding.add(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
+		}
+	}
+	a.adding.flags = flags
+	return a.adding
+}
+
+// inSeconds returns a lifetime in the kernel's unit.
+func inSeconds(lifetime time.Duration) (uint32, error) {
+	seconds := int64(lifetime / time.Second)
+	// The kernel reads the largest number as "no lifetime".
+	if seconds < 1 || seconds >= math.MaxUint32 {
+		return 0, fmt.Errorf("%w: %v", ErrLifetime, lifetime)
+	}
+	return uint32(seconds), nil
 }

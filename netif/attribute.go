@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -36,3 +37,6 @@ func attrUint32(value []byte) uint32 {
 	}
 	return binary.NativeEndian.Uint32(value)
 }
+
+// attrString decodes an attribute that holds a C string.
+func attrString(value []byte) string { return string(bytes.TrimRight(value, "\x00")) }

@@ -2,7 +2,6 @@ package netif
 
 import (
 	"bytes"
-	"context"
 	"maps"
 	"slices"
 )
@@ -47,17 +46,4 @@ func carriedBy(links map[int]link, bonds []int) []int {
 		}
 	}
 	return slices.Sorted(maps.Keys(carried))
-}
-
-// reportPorts reports each link that one of these bonds carries.
-func (w *watcher) reportPorts(ctx context.Context, bonds []int) error {
-	for _, index := range carriedBy(w.known, bonds) {
-		l := w.known[index]
-		l.portChanges++
-		w.known[index] = l
-		if err := w.send(ctx, linkChanged(l, false)); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -10,6 +10,31 @@
 // from the addresses of other programs. An older kernel drops the protocol, so there the tag
 // is the address's metric, 1987475062 or 2004318071.
 //
+// # Files
+//
+// Start with host.go. These files have the types that callers use:
+//
+//   - host.go opens a [Host], binds and removes addresses, and starts the watch of the kernel's events.
+//   - host_read.go has the methods of Host that only read the kernel's state.
+//   - address.go has [Address], which refreshes and unbinds one bound address.
+//   - interfaces.go finds the interface of an address in a snapshot, [Interfaces].
+//   - identity.go has [Identity]: the host's own MACs, addresses and gateways on a link.
+//   - event.go has the events, errors.go the errors, and tag.go the [Tag].
+//   - routecache.go has [ForgetRoutes].
+//
+// These files help to bind an address:
+//
+//   - prefix.go chooses the prefix length, and cache.go saves the dump that precedes a bind.
+//   - batch.go combines concurrent calls, and refresh.go runs a batch of refreshes.
+//   - removals.go counts our own removals, which can take other addresses of the subnet with them.
+//   - request.go encodes the requests, and command.go sends them.
+//
+// These files read what the kernel sends:
+//
+//   - subscribe.go opens a socket for the kernel's events, and watch.go turns each message into an [Event].
+//   - bond.go finds the links that a change of a bond's ports affects.
+//   - listed.go, link.go, route.go and neighbor.go parse the entries of the kernel's four tables, with the help of attribute.go.
+//
 // # Binding
 //
 // An IPv6 address is bound without duplicate address detection, so that it answers at

@@ -3,12 +3,9 @@ package netif
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-
-	"golang.org/x/sys/unix"
 )
 
 // Identity holds this host's MACs, addresses and gateways on one link. Its lists are sorted,
@@ -32,41 +29,6 @@ type Identity struct {
 	// this link. The main table comes before all others, and then the lowest metric wins. It
 	// is the zero Addr if there is none.
 	Gateway, Gateway6 netip.Addr
-}
-
-// Identity reads the identity of the link ifindex. It reads several tables, and not
-// atomically; an IdentityChanged follows each change. The error wraps
-// ErrNoInterface if there is no such link.
-func (h *Host) Identity(ifindex int) (Identity, error) {
-	links, err := h.links()
-	if err != nil {
-		return Identity{}, err
-	}
-	i := slices.IndexFunc(links, func(l link) bool { return l.index == ifindex })
-	if i < 0 {
-		return Identity{}, fmt.Errorf("%w: index %d", ErrNoInterface, ifindex)
-	}
-	addresses, err := h.addresses()
-	if err != nil {
-		return Identity{}, err
-	}
-	local := linkLocal(addresses, ifindex)
-	own := slices.DeleteFunc(addresses, func(a address) bool { return !a.own() })
-	routes, err := h.defaultRoutes(ifindex, unix.AF_INET)
-	if err != nil {
-		return Identity{}, err
-	}
-	routes6, err := h.defaultRoutes(ifindex, unix.AF_INET6)
-	if err != nil {
-		return Identity{}, err
-	}
-	return Identity{
-		MACs:      hardwareAddrs(links, own, links[i]),
-		Addrs:     ownAddrs(own, ifindex),
-		LinkLocal: local,
-		Gateway:   gateway(routes, ifindex),
-		Gateway6:  gateway(routes6, ifindex),
-	}, nil
 }
 
 // Source returns the source address for a probe of addr. For IPv4 it is the host's address with
@@ -100,10 +62,6 @@ func (i Identity) Equal(o Identity) bool {
 	return i.LinkLocal == o.LinkLocal && i.Gateway == o.Gateway && i.Gateway6 == o.Gateway6 && slices.Equal(i.Addrs, o.Addrs) && slices.EqualFunc(i.MACs, o.MACs, sameMAC)
 }
 
-// own reports whether an address is the host's own: not a floating one that this package
-// bound, and not one that any host may choose for itself (RFC 3927, RFC 4291).
-func (a address) own() bool { return !a.floating() && !a.prefix.Addr().IsLinkLocalUnicast() }
-
 // hardwareAddrs returns the MACs of the link l, its own first.
 func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
 	same := stackOf(links, l)
@@ -121,13 +79,6 @@ func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
 		return rest
 	}
 	return slices.Insert(rest, 0, l.mac)
-}
-
-// isHostMAC reports whether m identifies one host. It must have six bytes, and be neither
-// zero, nor multicast, nor a VRRP MAC, which moves from host to host.
-func isHostMAC(m net.HardwareAddr) bool {
-	const group = 1
-	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 && !IsVRRPMAC(m)
 }
 
 // stackOf returns the indexes of the links that carry l's frames: l itself, the links below
@@ -152,15 +103,16 @@ func stackOf(links []link, l link) map[int]bool {
 	return in
 }
 
-// linkLocal returns the lowest usable IPv6 link-local address of a link.
-func linkLocal(addresses []address, ifindex int) (lowest netip.Addr) {
-	for _, a := range addresses {
-		addr := a.prefix.Addr()
-		if a.index == ifindex && !a.floating() && !a.tentative && perLink(addr) && (!lowest.IsValid() || addr.Less(lowest)) {
-			lowest = addr
-		}
-	}
-	return lowest
+// isHostMAC reports whether m identifies one host. It must have six bytes, and be neither
+// zero, nor multicast, nor a VRRP MAC, which moves from host to host.
+func isHostMAC(m net.HardwareAddr) bool {
+	const group = 1
+	return len(m) == 6 && !slices.Equal(m, make(net.HardwareAddr, 6)) && m[0]&group == 0 && !IsVRRPMAC(m)
+}
+
+// IsVRRPMAC reports whether a MAC is that of a virtual router, which moves from host to host (RFC 9568, section 7.3).
+func IsVRRPMAC(mac net.HardwareAddr) bool {
+	return bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 1}) || bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 2})
 }
 
 // ownAddrs returns the own addresses of a link.
@@ -182,19 +134,13 @@ func ownAddrs(own []address, ifindex int) []netip.Prefix {
 	return prefixes
 }
 
-// The ranks of an address, best first.
-const (
-	primary = iota
-	secondary
-	withoutSubnet // the subnet is the peer's, or there is none; often another program's floating address
-)
-
-func (a address) rank() int {
-	switch {
-	case a.subnet.IsSingleIP() || a.subnet != a.prefix.Masked():
-		return withoutSubnet
-	case a.secondary:
-		return secondary
+// linkLocal returns the lowest usable IPv6 link-local address of a link.
+func linkLocal(addresses []address, ifindex int) (lowest netip.Addr) {
+	for _, a := range addresses {
+		addr := a.prefix.Addr()
+		if a.index == ifindex && !a.floating() && !a.tentative && perLink(addr) && (!lowest.IsValid() || addr.Less(lowest)) {
+			lowest = addr
+		}
 	}
-	return primary
+	return lowest
 }

@@ -7,13 +7,8 @@ import (
 	"net"
 	"slices"
 
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
-
-// skipStats is RTEXT_FILTER_SKIP_STATS of linux/rtnetlink.h. It leaves out the
-// counters, which are most of a link's message.
-const skipStats = 1 << 3
 
 // link is one network interface, as the kernel lists it.
 type link struct {
@@ -69,42 +64,6 @@ func (l link) netInterface() *net.Interface {
 		}
 	}
 	return i
-}
-
-// Own reports whether mac belongs to this host: whether a link has it now, or has it
-// burnt in (of two cards in a bond, at least one shows the other's). The all-zero
-// address of loopback belongs to no host. Own lists the links without their
-// counters, about 5 µs per link.
-func (h *Host) Own(mac net.HardwareAddr) (bool, error) {
-	if !isHostMAC(mac) {
-		return false, nil
-	}
-	links, err := h.links()
-	if err != nil {
-		return false, err
-	}
-	return slices.ContainsFunc(links, func(l link) bool {
-		return bytes.Equal(l.mac, mac) || bytes.Equal(l.permanent, mac)
-	}), nil
-}
-
-// links lists the host's links.
-func (h *Host) links() ([]link, error) {
-	req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
-	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
-	req.AddData(nl.NewRtAttr(unix.IFLA_EXT_MASK, nl.Uint32Attr(skipStats)))
-	msgs, err := h.dump(req, unix.RTM_NEWLINK)
-	if err != nil {
-		return nil, fmt.Errorf("list the host's links: %w", err)
-	}
-	links := make([]link, len(msgs))
-	for i, m := range msgs {
-		links[i], err = parseLink(m)
-		if err != nil {
-			return nil, err
-		}
-	}
-	return links, nil
 }
 
 // parseLink reads the payload of an RTM_NEWLINK or RTM_DELLINK message. The hardware
@@ -216,6 +175,3 @@ func (info linkInfo) bondState() (s bondState) {
 	}
 	return s
 }
-
-// attrString decodes an attribute that holds a C string.
-func attrString(value []byte) string { return string(bytes.TrimRight(value, "\x00")) }

@@ -1,55 +1,13 @@
 package netif
 
 import (
-	"fmt"
 	"net"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
-
-func TestOwn(t *testing.T) {
-	newNetns(t)
-	newVeth(t, "eth0", "peer0")
-	h := newHost(t)
-	require.NoError(t, netlink.LinkAdd(&netlink.Macvlan{
-		Name: "mv0", ParentIndex: linkNamed(t, "eth0").Attrs().Index, Mode: netlink.MACVLAN_MODE_BRIDGE,
-	}))
-	own := func(m net.HardwareAddr) bool {
-		t.Helper()
-		is, err := h.Own(m)
-		require.NoError(t, err)
-		return is
-	}
-	for _, name := range []string{"eth0", "peer0", "mv0"} {
-		require.True(t, own(linkNamed(t, name).Attrs().HardwareAddr), name)
-	}
-	require.False(t, own(parseMAC(t, "02:00:00:00:00:99")))
-	require.False(t, own(parseMAC(t, "00:00:00:00:00:00")), "the address of loopback")
-	require.False(t, own(nil))
-
-	// Own lists the links anew each time.
-	was, is := linkNamed(t, "eth0").Attrs().HardwareAddr, parseMAC(t, "02:00:00:00:00:99")
-	require.NoError(t, netlink.LinkSetHardwareAddr(linkNamed(t, "eth0"), is))
-	require.True(t, own(is))
-	require.False(t, own(was))
-}
-
-func TestOwnAmongManyLinks(t *testing.T) {
-	newNetns(t)
-	h := newHost(t)
-	for i := range 60 {
-		newVeth(t, fmt.Sprintf("eth%d", i), fmt.Sprintf("peer%d", i))
-	}
-	for _, name := range []string{"eth0", "peer31", "eth59", "peer59"} {
-		is, err := h.Own(linkNamed(t, name).Attrs().HardwareAddr)
-		require.NoError(t, err)
-		require.True(t, is, name)
-	}
-}
 
 func TestParseLink(t *testing.T) {
 	header := make([]byte, unix.SizeofIfInfomsg)

@@ -1,8 +1,11 @@
 package netif
 
 import (
+	"encoding/binary"
+	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
@@ -21,24 +24,6 @@ type Listed struct {
 	Index int
 }
 
-// Addresses returns all addresses of the host, in the kernel's order.
-func (h *Host) Addresses() ([]Listed, error) {
-	links, err := h.links()
-	if err != nil {
-		return nil, err
-	}
-	addresses, err := h.addresses()
-	active := map[int]bool{}
-	for _, l := range links {
-		active[l.index] = l.flags&unix.IFF_UP != 0 && l.flags&unix.IFF_LOOPBACK == 0
-	}
-	listed := make([]Listed, 0, len(addresses))
-	for _, a := range addresses {
-		listed = append(listed, Listed{a.prefix.Addr(), a.floating(), a.permanent, active[a.index], a.index})
-	}
-	return listed, err
-}
-
 // Floating reports whether a Host has bound addr in the network namespace of the calling thread. It returns false if it cannot
 // list the addresses. It is safe for concurrent use.
 func Floating(addr netip.Addr) bool {
@@ -49,4 +34,106 @@ func Floating(addr netip.Addr) bool {
 	defer h.Close()
 	found, _ := h.bindingsOf(addr)
 	return slices.ContainsFunc(found, address.floating)
+}
+
+// address is one address of the host, as the kernel lists it.
+type address struct {
+	index     int           // of the interface
+	prefix    netip.Prefix  // the local address, not masked
+	subnet    netip.Prefix  // masked; of a point-to-point address, the peer's subnet
+	tag       Tag           // 0: none
+	lifetime  time.Duration // what is left of it, at least
+	permanent bool          // it has no lifetime, so this package did not bind it
+	secondary bool          // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
+	tentative bool          // IPv6: duplicate address detection has not ended, or has failed
+}
+
+// parseAddress reads the payload of an RTM_NEWADDR or RTM_DELADDR message.
+func parseAddress(m []byte) (address, error) {
+	if len(m) < unix.SizeofIfAddrmsg {
+		return address{}, fmt.Errorf("an address message of %d bytes is too short", len(m))
+	}
+	bits := int(m[1])
+	a := address{
+		index:     int(binary.NativeEndian.Uint32(m[4:])),
+		permanent: m[2]&unix.IFA_F_PERMANENT != 0,
+		secondary: m[2]&unix.IFA_F_SECONDARY != 0, // the same bit as IFA_F_TEMPORARY
+		tentative: m[2]&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) != 0 && m[2]&unix.IFA_F_OPTIMISTIC == 0,
+	}
+	var local, peer netip.Addr
+	err := eachAttr(m[unix.SizeofIfAddrmsg:], func(typ uint16, value []byte) {
+		switch typ {
+		case unix.IFA_LOCAL:
+			local, _ = netip.AddrFromSlice(value)
+		case unix.IFA_ADDRESS:
+			peer, _ = netip.AddrFromSlice(value)
+		case unix.IFA_CACHEINFO:
+			a.lifetime = leastLifetime(value)
+		case unix.IFA_RT_PRIORITY:
+			if a.tag == 0 && !a.permanent { // an IPv6 address keeps its metric when another program replaces it
+				a.tag = tagOfMetric(value)
+			}
+		case ifaProto:
+			if len(value) == 1 {
+				a.tag = Tag(value[0])
+			}
+		}
+	})
+	if err != nil {
+		return address{}, err
+	}
+	// IPv4 messages have both attributes. IPv6 messages have IFA_LOCAL only if the
+	// address has a peer.
+	if !local.IsValid() {
+		local = peer
+	}
+	if !peer.IsValid() {
+		peer = local
+	}
+	a.prefix = netip.PrefixFrom(local, bits)
+	a.subnet = netip.PrefixFrom(peer, bits).Masked()
+	if !a.prefix.IsValid() || !a.subnet.IsValid() {
+		return address{}, fmt.Errorf("an address message has no valid address with a prefix length of %d", bits)
+	}
+	return a, nil
+}
+
+// leastLifetime reads struct ifa_cacheinfo. The kernel subtracts the address's age in whole seconds from its valid
+// lifetime, so up to a second more has passed.
+func leastLifetime(cacheInfo []byte) time.Duration {
+	if len(cacheInfo) < 8 {
+		return 0
+	}
+	return max(time.Duration(binary.NativeEndian.Uint32(cacheInfo[4:]))-1, 0) * time.Second
+}
+
+// floating reports whether the address has one of this package's tags.
+func (a address) floating() bool { return a.tag == AgentTag || a.tag == AnnounceTag }
+
+// own reports whether an address is the host's own: not a floating one that this package
+// bound, and not one that any host may choose for itself (RFC 3927, RFC 4291).
+func (a address) own() bool { return !a.floating() && !a.prefix.Addr().IsLinkLocalUnicast() }
+
+// visibleOn reports whether the host answers for the address on an interface.
+func (a address) visibleOn(ifindex int) bool { return a.index == ifindex || !perLink(a.prefix.Addr()) }
+
+// perLink reports whether addr is an IPv6 link-local address. The same one on two interfaces is two
+// addresses (RFC 4007, section 5), whereas Linux answers for any other address on all interfaces.
+func perLink(addr netip.Addr) bool { return addr.Is6() && addr.IsLinkLocalUnicast() }
+
+// The ranks of an address, best first.
+const (
+	primary = iota
+	secondary
+	withoutSubnet // the subnet is the peer's, or there is none; often another program's floating address
+)
+
+func (a address) rank() int {
+	switch {
+	case a.subnet.IsSingleIP() || a.subnet != a.prefix.Masked():
+		return withoutSubnet
+	case a.secondary:
+		return secondary
+	}
+	return primary
 }

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -24,29 +23,6 @@ const (
 // usableStates are the states in which the kernel sends packets to a neighbor entry's MAC
 // (NUD_VALID in linux/neighbour.h).
 const usableStates = unix.NUD_PERMANENT | unix.NUD_NOARP | unix.NUD_REACHABLE | unix.NUD_PROBE | unix.NUD_STALE | unix.NUD_DELAY
-
-// Neighbor returns the MAC to which this host sends packets for addr through the interface
-// ifindex, as its neighbor table says. It is nil if the table has no such entry.
-func (h *Host) Neighbor(ifindex int, addr netip.Addr) (net.HardwareAddr, error) {
-	req := nl.NewNetlinkRequest(unix.RTM_GETNEIGH, unix.NLM_F_DUMP)
-	header := make(neighborHeader, ndmsgLen)
-	header[0] = byte(family(addr))
-	req.AddData(header)
-	msgs, err := h.dump(req, unix.RTM_NEWNEIGH)
-	if err != nil {
-		return nil, fmt.Errorf("list the neighbor table: %w", err)
-	}
-	for _, m := range msgs {
-		n, err := parseNeighbor(m)
-		if err != nil {
-			return nil, err
-		}
-		if n.index == ifindex && n.addr == addr && n.usable {
-			return n.mac, nil
-		}
-	}
-	return nil, nil
-}
 
 // neighborHeader is a struct ndmsg in a request.
 type neighborHeader []byte

@@ -3,16 +3,10 @@ package netif
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-// batchWindow is how long the first refresh of a batch waits for others. The timers of
-// many addresses fire at the same moment.
-const batchWindow = time.Millisecond
 
 // refresh is one call of [Address.Refresh] or [Address.Extend].
 type refresh struct {
@@ -24,50 +18,6 @@ type refresh struct {
 	// The results. Read them only after the batch has run.
 	missing bool
 	err     error
-}
-
-// Refresh extends the lifetime to end this long after now, in whole seconds rounded
-// down. It reports restored if the address was missing, because it was removed or
-// had expired, and is bound again. The error is ErrLifetime if the lifetime is out
-// of range, and nothing has changed; ErrUnbound after Unbind; ErrNoInterface if the
-// interface is gone.
-//
-// Beside other addresses, Refresh waits a millisecond so that concurrent calls share one write.
-//
-// Refresh does not check whose address it extends. If another program has bound the
-// same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
-// reports that program's request as AddressForeign, and the caller must act on it.
-func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
-	return a.renew(lifetime, &a.host.refreshes, refreshAll)
-}
-
-// Extend is Refresh for an address that must not be added: if it is missing, Extend
-// reports false and changes nothing. The kernel has no request that only extends, so
-// Extend dumps first. It does add an address that is removed between the dump and the write.
-func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
-	missing, err := a.renew(lifetime, &a.host.extensions, extendAll)
-	return !missing && err == nil, err
-}
-
-// renew sets the lifetime in a batch of b. A batch locks mu of all its addresses. That cannot deadlock, because
-// refreshing keeps an address in one batch at a time, and every other caller locks only one mu.
-func (a *Address) renew(lifetime time.Duration, b *batcher[*refresh], run func([]*refresh)) (missing bool, err error) {
-	seconds, err := inSeconds(lifetime)
-	if err != nil {
-		return false, fmt.Errorf("refresh %s: %w", a.prefix, err)
-	}
-	a.refreshing.Lock()
-	defer a.refreshing.Unlock()
-	r := &refresh{address: a, seconds: seconds}
-	b.do(r, a.host.gatherRefreshes, run)
-	return r.missing, r.err
-}
-
-// gatherRefreshes waits for the refreshes of other addresses, if there are any.
-func (h *Host) gatherRefreshes() {
-	if h.bound.Load() > 1 {
-		time.Sleep(batchWindow)
-	}
 }
 
 // refreshAll refreshes distinct addresses of one Host with one write. It locks them, so no other

@@ -25,11 +25,3 @@ func (s *subnetRemovals) of(index int, p netip.Prefix) *removals {
 	r, _ := s.all.LoadOrStore(subnet{index, p.Masked()}, new(removals))
 	return r.(*removals)
 }
-
-// RemovedByUs reports whether this Host may itself have caused the address to be missing at the last Refresh,
-// by removing another address of the same subnet.
-func (a *Address) RemovedByUs() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.removedByUs
-}

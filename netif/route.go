@@ -3,13 +3,10 @@ package netif
 import (
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
@@ -26,82 +23,6 @@ type route struct {
 type hop struct {
 	index   int        // of the interface
 	gateway netip.Addr // zero: the destinations are on the link
-}
-
-// defaultRoutes lists the default routes of a family through an interface, of all tables.
-func (h *Host) defaultRoutes(ifindex, family int) ([]route, error) {
-	return h.routes(ifindex, family, func(bits int) bool { return bits == 0 })
-}
-
-// routedSubnets returns the subnets around a that the main table reaches directly through a's interface.
-// DHCPv6 gives a host a /128, and only a router advertisement adds its subnet, as a route (RFC 5942).
-func (h *Host) routedSubnets(a address) (subnets []netip.Prefix, err error) {
-	own := a.prefix.Addr()
-	routes, err := h.routes(a.index, family(own), func(bits int) bool { return bits > 0 && bits < own.BitLen() })
-	for _, r := range routes {
-		p := netip.PrefixFrom(r.to, r.bits)
-		if r.table == unix.RT_TABLE_MAIN && p.Contains(own) && slices.Equal(r.hops, []hop{{index: a.index}}) {
-			subnets = append(subnets, p)
-		}
-	}
-	return subnets, err
-}
-
-const anyInterface = 0
-
-// routesOnce returns a function that lists the routes of a family, but for the default routes, and remembers them.
-func (h *Host) routesOnce(family int) func() ([]route, error) {
-	return sync.OnceValues(func() ([]route, error) {
-		return h.routes(anyInterface, family, func(bits int) bool { return bits > 0 })
-	})
-}
-
-// routes lists the routes of a family through an interface whose prefix length wanted accepts. Linux
-// before 4.20 lists those of other interfaces too.
-func (h *Host) routes(ifindex, family int, wanted func(bits int) bool) ([]route, error) {
-	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
-	req.AddData(&nl.RtMsg{Family: uint8(family), Type: unix.RTN_UNICAST})
-	// Without strict checking the kernel ignores both conditions and lists all routes.
-	if ifindex != anyInterface {
-		req.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(ifindex))))
-	}
-	msgs, err := h.dump(req, unix.RTM_NEWROUTE)
-	if errors.Is(err, unix.ENODEV) {
-		return nil, fmt.Errorf("%w: index %d", ErrNoInterface, ifindex)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list the host's routes: %w", err)
-	}
-	var routes []route
-	for _, m := range msgs {
-		if len(m) > unix.SizeofRtMsg && (int(m[0]) != family || !wanted(int(m[1])) || m[7] != unix.RTN_UNICAST) {
-			continue
-		}
-		r, err := parseRoute(m)
-		if err != nil {
-			return nil, err
-		}
-		routes = append(routes, r)
-	}
-	return routes, nil
-}
-
-// gateway returns the next hop of the best of these routes through an interface. It
-// returns the zero Addr if none has one.
-func gateway(routes []route, ifindex int) netip.Addr {
-	routes = slices.Clone(routes)
-	slices.SortStableFunc(routes, func(a, b route) int {
-		other := func(r route) uint32 { return r.table ^ unix.RT_TABLE_MAIN } // 0 is best
-		return cmp.Or(cmp.Compare(other(a), other(b)), cmp.Compare(a.metric, b.metric))
-	})
-	for _, r := range routes {
-		for _, hop := range r.hops {
-			if hop.index == ifindex && hop.gateway.IsValid() {
-				return hop.gateway
-			}
-		}
-	}
-	return netip.Addr{}
 }
 
 // parseRoute reads the payload of an RTM_NEWROUTE or RTM_DELROUTE message.
@@ -160,4 +81,22 @@ func parseHops(b []byte) ([]hop, error) {
 		b = b[min(align(size), len(b)):]
 	}
 	return hops, nil
+}
+
+// gateway returns the next hop of the best of these routes through an interface. It
+// returns the zero Addr if none has one.
+func gateway(routes []route, ifindex int) netip.Addr {
+	routes = slices.Clone(routes)
+	slices.SortStableFunc(routes, func(a, b route) int {
+		other := func(r route) uint32 { return r.table ^ unix.RT_TABLE_MAIN } // 0 is best
+		return cmp.Or(cmp.Compare(other(a), other(b)), cmp.Compare(a.metric, b.metric))
+	})
+	for _, r := range routes {
+		for _, hop := range r.hops {
+			if hop.index == ifindex && hop.gateway.IsValid() {
+				return hop.gateway
+			}
+		}
+	}
+	return netip.Addr{}
 }

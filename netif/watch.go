@@ -23,25 +23,6 @@ const watchdogPeriod = 10 * time.Second
 // errLost means that events were lost or could not be read.
 var errLost = errors.New("events were lost")
 
-// Watch sends the events since Open: first every link as it is now and an
-// IdentityChanged, then each change. It returns nil when ctx ends, and an error when
-// the kernel's events cannot be received any more. Only one Watch may run at a time.
-//
-// While the receiver is busy the kernel keeps some thousand events. It drops later
-// ones, and Watch then sends a Resync.
-//
-// The kernel reports a lost carrier up to a second late if the link changed less
-// than a second before (linkwatch). It reports everything else at once.
-func (h *Host) Watch(ctx context.Context, events chan<- Event) error {
-	w := &watcher{host: h, events: events, known: make(map[int]link), loop: h.Loops.Add("kernel events")}
-	defer w.loop.End()
-	err := w.run(ctx)
-	if ctx.Err() != nil {
-		return nil
-	}
-	return err
-}
-
 // watcher is one run of Watch. The goroutine of that run owns all fields.
 type watcher struct {
 	host   *Host
@@ -71,6 +52,109 @@ func (w *watcher) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// reportLinks lists the links and reports each one that differs from its last report.
+func (w *watcher) reportLinks(ctx context.Context) error {
+	links, err := w.host.links()
+	if err != nil {
+		return err
+	}
+	gone := make(map[int]bool)
+	for index := range w.known {
+		gone[index] = true
+	}
+	for _, l := range links {
+		delete(gone, l.index)
+		if err := w.reportLink(ctx, l, false); err != nil {
+			return err
+		}
+	}
+	for index := range gone {
+		if err := w.reportLink(ctx, w.known[index], true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reportLink reports a link if it differs from its last report, and then the links for which it is a changed port.
+func (w *watcher) reportLink(ctx context.Context, l link, removed bool) error {
+	last, known := w.known[l.index]
+	w.noteLink(last, l, removed)
+	l = l.clone() // l shares the read buffer's memory
+	l.portChanges = last.portChanges
+	w.known[l.index] = l
+	if removed {
+		delete(w.known, l.index)
+	}
+	now := linkChanged(l, removed)
+	if !known {
+		return w.send(ctx, now)
+	}
+	if !now.equal(linkChanged(last, false)) {
+		if err := w.send(ctx, now); err != nil {
+			return err
+		}
+	}
+	return w.reportPorts(ctx, changedBonds(last, l, removed))
+}
+
+// noteLink records a change of a link that may affect an identity. The kernel removes the
+// routes of a link that goes down without reporting them.
+func (w *watcher) noteLink(last, l link, removed bool) {
+	if removed || last.index != l.index || last.up() != l.up() ||
+		last.lower != l.lower || last.master != l.master || last.bonded != l.bonded ||
+		!bytes.Equal(last.mac, l.mac) || !bytes.Equal(last.permanent, l.permanent) {
+		w.identity.add(anyLink)
+	}
+}
+
+// reportPorts reports each link that one of these bonds carries.
+func (w *watcher) reportPorts(ctx context.Context, bonds []int) error {
+	for _, index := range carriedBy(w.known, bonds) {
+		l := w.known[index]
+		l.portChanges++
+		w.known[index] = l
+		if err := w.send(ctx, linkChanged(l, false)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// linkChanged returns the report of a link. The receiver owns it.
+func linkChanged(l link, removed bool) LinkChanged {
+	return LinkChanged{
+		Index:        l.index,
+		Name:         l.name,
+		Up:           l.up() && !removed,
+		HardwareAddr: bytes.Clone(l.mac),
+		Removed:      removed,
+		PortChanges:  l.portChanges,
+	}
+}
+
+// reportIdentity sends one event for all noted changes, unless more events are queued:
+// a change often comes as a burst, and each event makes the receiver list links,
+// addresses and routes anew.
+func (w *watcher) reportIdentity(ctx context.Context) error {
+	if !w.identity.pending {
+		return nil
+	}
+	w.identity.events++
+	if w.identity.events < maxCoalesced && w.queued() {
+		return nil
+	}
+	e := IdentityChanged{Index: w.identity.index}
+	w.identity = changes{}
+	return w.send(ctx, e)
+}
+
+// queued reports whether receive would return at once.
+func (w *watcher) queued() bool {
+	some, _ := queued(w.host.events) // after an error, such as EINTR, report at once
+	return some
 }
 
 // receive reports the events of one datagram.
@@ -135,6 +219,17 @@ func (w *watcher) report(ctx context.Context, m syscall.NetlinkMessage) error {
 	return nil
 }
 
+// noteAddress records a change of one of the host's own addresses.
+func (w *watcher) noteAddress(a address) {
+	switch {
+	case a.own():
+		// The MACs of all links depend on which links have an address.
+		w.identity.add(anyLink)
+	case !a.floating() && perLink(a.prefix.Addr()):
+		w.identity.add(a.index)
+	}
+}
+
 // reportForeign reports an existing address if it cannot be ours. Ours always have a
 // lifetime. The tag proves less: some kernels leave it on an address that another program replaces.
 func (w *watcher) reportForeign(ctx context.Context, a address) error {
@@ -144,70 +239,14 @@ func (w *watcher) reportForeign(ctx context.Context, a address) error {
 	return w.send(ctx, AddressForeign{Index: a.index, Addr: a.prefix.Addr()})
 }
 
-// reportLinks lists the links and reports each one that differs from its last report.
-func (w *watcher) reportLinks(ctx context.Context) error {
-	links, err := w.host.links()
-	if err != nil {
-		return err
-	}
-	gone := make(map[int]bool)
-	for index := range w.known {
-		gone[index] = true
-	}
-	for _, l := range links {
-		delete(gone, l.index)
-		if err := w.reportLink(ctx, l, false); err != nil {
-			return err
-		}
-	}
-	for index := range gone {
-		if err := w.reportLink(ctx, w.known[index], true); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// reportLink reports a link if it differs from its last report, and then the links for which it is a changed port.
-func (w *watcher) reportLink(ctx context.Context, l link, removed bool) error {
-	last, known := w.known[l.index]
-	w.noteLink(last, l, removed)
-	l = l.clone() // l shares the read buffer's memory
-	l.portChanges = last.portChanges
-	w.known[l.index] = l
-	if removed {
-		delete(w.known, l.index)
-	}
-	now := linkChanged(l, removed)
-	if !known {
-		return w.send(ctx, now)
-	}
-	if !now.equal(linkChanged(last, false)) {
-		if err := w.send(ctx, now); err != nil {
-			return err
-		}
-	}
-	return w.reportPorts(ctx, changedBonds(last, l, removed))
-}
-
-// linkChanged returns the report of a link. The receiver owns it.
-func linkChanged(l link, removed bool) LinkChanged {
-	return LinkChanged{
-		Index:        l.index,
-		Name:         l.name,
-		Up:           l.up() && !removed,
-		HardwareAddr: bytes.Clone(l.mac),
-		Removed:      removed,
-		PortChanges:  l.portChanges,
-	}
-}
-
-func (w *watcher) send(ctx context.Context, e Event) error {
-	select {
-	case w.events <- e:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+// noteRoute records a change of a default route.
+func (w *watcher) noteRoute(r route) {
+	switch {
+	case r.bits != 0:
+	case len(r.hops) == 1:
+		w.identity.add(r.hops[0].index)
+	default:
+		w.identity.add(anyLink)
 	}
 }
 
@@ -234,4 +273,36 @@ func (w *watcher) resync(ctx context.Context, buf []byte) error {
 		}
 	}
 	return nil
+}
+
+func (w *watcher) send(ctx context.Context, e Event) error {
+	select {
+	case w.events <- e:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+const (
+	// anyLink is the index of an IdentityChanged that may concern several links.
+	anyLink = 0
+
+	// maxCoalesced limits how many events one IdentityChanged covers, so that a steady
+	// stream of events cannot delay it for ever.
+	maxCoalesced = 100
+)
+
+// changes collects the identity changes that are not reported yet.
+type changes struct {
+	pending bool
+	index   int // of the only interface concerned, or anyLink
+	events  int // datagrams received since the first change
+}
+
+func (c *changes) add(index int) {
+	if c.pending && c.index != index {
+		index = anyLink
+	}
+	c.pending, c.index = true, index
 }

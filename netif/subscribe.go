@@ -2,11 +2,39 @@ package netif
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/mdlayher/socket"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 )
+
+// subscribe opens one socket for the events of links, addresses and routes, so that
+// all arrive in the kernel's order.
+func subscribe(tag tagAttr, buffer int) (*socket.Conn, error) {
+	c, err := socket.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE, "rtnetlink", nil)
+	if err != nil {
+		return nil, err
+	}
+	// SetReadBuffer forces the size if the process may (CAP_NET_ADMIN). Otherwise
+	// the kernel limits it (net.core.rmem_max). A smaller buffer loses events
+	// earlier, and Watch reports the loss.
+	if err := c.SetReadBuffer(buffer); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	if err := attachFilter(c, tag); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	groups := []int{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE}
+	addr := &unix.SockaddrNetlink{Family: unix.AF_NETLINK}
+	for _, g := range groups {
+		addr.Groups |= 1 << (g - 1)
+	}
+	if err := c.Bind(addr); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
 
 // attachFilter attaches a socket filter that drops two kinds of events: the refreshes of
 // addresses with our tag, and changes of routes other than default routes, of which a
