@@ -13,29 +13,31 @@ const (
 	// lossMemory is how long samples of a link's loss count, in seconds.
 	lossMemory = 60
 
-	// minSamples are needed to know the loss of a link. Until then it counts as unknownLoss.
+	// minSamples is how many samples it takes to know the loss of a link. With fewer, the loss is assumed to be unknownLoss.
 	minSamples  = 100
 	unknownLoss = 0.1
 
-	// maxLoss bounds the number of rounds: a host that did not answer at all would
-	// otherwise need infinitely many.
+	// maxLoss is the highest loss that a proof assumes. A host that did not answer at all would otherwise need infinitely many
+	// rounds.
 	maxLoss = 0.9
 
-	// falseProof is the probability, as a power of ten, that all answers for an address
-	// got lost although its host still has it.
+	// falseProof is the accepted probability, as a power of ten, that all answers for an address got lost although its host
+	// still has it.
 	falseProof = -9
 
 	// Up to maxMissed missing answers in a row count as loss. A host that misses more is down.
 	maxMissed = 5
 
-	// minRounds are needed on a link without any loss.
+	// minRounds is how many rounds a proof needs even on a link without any loss.
 	minRounds = 3
 
-	// cleanLoss is assumed even if no ping was lost, because a network may treat ARP worse. It means four rounds.
+	// cleanLoss is assumed even if no ping was lost, because a network may treat ARP worse. At this loss a proof takes four
+	// rounds.
 	cleanLoss = 0.005
 
-	// contradictedLoss is assumed if ARP says that the owner has let go, but the address still answers pings. It means 30
-	// rounds. At this loss a false release is most likely: the probe's answer is lost, and the request's arrives.
+	// contradictedLoss is assumed if ARP says that the owner has let go, but the address still answers pings. A proof then
+	// takes 30 rounds. This is the loss at which a false release is most likely: the probe's answer is lost, and the request's
+	// arrives.
 	contradictedLoss = 0.5
 )
 
@@ -43,17 +45,17 @@ const (
 // value is ready to use. It is safe for concurrent use.
 type losses struct {
 	mu    sync.Mutex // guards all following fields
-	began time.Time  // of the first sample
+	began time.Time  // when the first sample was taken
 	byMAC map[mac48]*lossHistory
 }
 
-// lossHistory holds the samples of one second in each element.
+// lossHistory is a ring of the samples of one MAC, with one element for each second.
 type lossHistory [lossMemory]struct {
 	second          int64
 	samples, misses int
 }
 
-// over reports whether no sample counts any more.
+// over reports whether all samples are too old to count in the given second.
 func (h *lossHistory) over(second int64) bool {
 	for i := range len(h) { // with "_, s := range h", the compiler of Go 1.27 crashes when it builds for fuzzing
 		if h[i].samples > 0 && second-h[i].second < lossMemory {
@@ -88,8 +90,7 @@ func (l *losses) add(mac net.HardwareAddr, missed bool, now time.Time) {
 	}
 }
 
-// loss returns the probability that a frame to mac has no answer, rather too high than
-// too low.
+// loss returns the probability that a frame to mac has no answer, and errs on the high side.
 func (l *losses) loss(mac net.HardwareAddr, now time.Time) float64 {
 	samples, misses := l.count(mac, now)
 	if samples < minSamples {
@@ -116,8 +117,8 @@ func (l *losses) count(mac net.HardwareAddr, now time.Time) (samples, misses int
 	return samples, misses
 }
 
-// proofRounds returns how many answers in a row must be missing so that they have all
-// got lost with a probability of 10^falseProof only.
+// proofRounds returns how many probes in a row must go unanswered on a link with the given loss. The probability that all
+// their answers were merely lost is then at most 10^falseProof.
 func proofRounds(loss float64) int {
 	const rounding = 1e-9
 	return max(minRounds, int(math.Ceil(falseProof/math.Log10(min(loss, maxLoss))-rounding)))
@@ -145,7 +146,7 @@ func arpLoss(path float64, h hint, lost, rounds int) float64 {
 type lossSampler struct {
 	neighbors *neighbors
 	neighbor  *neighbor // has a MAC
-	missed    int       // in a row
+	missed    int       // how many requests in a row had no answer
 }
 
 // count counts a request whose answer should have come by now. sent is false if it could not be sent.
@@ -161,15 +162,16 @@ func (s *lossSampler) count(asked time.Time, sent bool) {
 	}
 }
 
-// longestRoundTrip is the longest that is measured. It exceeds maxAnswer, so that a host that is too slow can be reported.
+// longestRoundTrip is the longest round trip that a stopwatch measures. It exceeds maxAnswer, so that a host that is too slow
+// can be reported.
 const longestRoundTrip = 5 * time.Second
 
 // A stopwatch measures the round trip to a host by ping. ARP cannot, because it has no sequence numbers to tell a lost
 // answer from a late one.
 type stopwatch struct {
-	open      []sentPing // oldest first
+	open      []sentPing // the pings without an answer, oldest first
 	roundTrip time.Duration
-	measured  time.Time // zero: never
+	measured  time.Time // when the last answer was received; zero if none was
 }
 
 type sentPing struct {
@@ -192,7 +194,7 @@ func (s *stopwatch) stop(sequence uint16, at time.Time) {
 		return
 	}
 	s.roundTrip, s.measured = max(at.Sub(s.open[i].at), s.roundTrip-at.Sub(s.measured)/2), at
-	s.open = slices.Delete(s.open, i, i+1) // this answer may have overtaken earlier ones
+	s.open = slices.Delete(s.open, i, i+1) // keep the earlier pings, whose answers may still come
 }
 
 // lost reports whether more pings are lost than a link loses by chance.

@@ -28,16 +28,16 @@ const (
 type suspect struct {
 	proof    *proof
 	kind     suspectKind
-	host     Host      // our own MACs are left out; if no MAC remains, the station is unknown
-	neighbor *neighbor // nil: it cannot be asked for its own address
+	host     Host      // without the MACs of this host; if no MAC remains, the station is unknown
+	neighbor *neighbor // nil if the station cannot be asked for its own address
 	pinger   *pinger
-	news     latest.Wake // set after its evidence may have been erased
+	news     latest.Wake // wakes the goroutine when a claim may have erased the evidence
 
 	// Guarded by proof.mu.
 	facts      *evidence.Suspect
 	wait       ProofWait // after its last round
-	hadAddress bool      // it is a previous owner, or has answered for the address itself
-	resting    bool      // it was cleared, and waits for the others
+	hadAddress bool      // the station is a previous owner, or has itself answered for the address
+	resting    bool      // the station is cleared, and is not probed while the proof waits for other suspects
 
 	// The goroutine of the suspect owns all following fields.
 	witnesses *witnesses
@@ -45,7 +45,7 @@ type suspect struct {
 	rounds    roundHistory
 }
 
-// add adds a suspect, whose facts the caller sets. p.mu is locked, or nothing else has p yet.
+// add adds a suspect, whose facts the caller sets. p.mu is locked, or no other goroutine has p yet.
 func (p *proof) add(kind suspectKind, h Host) *suspect {
 	c, family := p.config, p.neighbors.family
 	s := &suspect{proof: p, kind: kind, host: h, hadAddress: kind == owner, news: latest.NewWake()}
@@ -72,8 +72,8 @@ func (s *suspect) target() net.HardwareAddr {
 	return net.HardwareAddr(s.progress.Target)
 }
 
-// excludes reports whether a MAC cannot be a witness for s: it is the suspect's own, or that of another previous owner
-// that has not let go. That one may be dead, and the proof would wait for its answer in vain.
+// excludes reports whether a MAC cannot be a witness for s. That is true of the suspect's own MACs, and of the MACs of another
+// previous owner that has not let go. Such an owner may be dead, and the proof would wait for its answer in vain.
 func (s *suspect) excludes(mac net.HardwareAddr) bool {
 	s.proof.mu.Lock()
 	defer s.proof.mu.Unlock()
@@ -83,7 +83,7 @@ func (s *suspect) excludes(mac net.HardwareAddr) bool {
 	})
 }
 
-// follow probes the station until the proof ends, or returns the error that has to end it.
+// follow probes the station in rounds until ctx ends or a round fails. Its error ends the whole proof.
 func (s *suspect) follow(ctx context.Context) error {
 	p := s.proof
 	defer s.setHasAddress(false)
@@ -116,7 +116,7 @@ func (s *suspect) follow(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// current returns the state of the evidence.
+// current returns how far the evidence against the station has come. It locks proof.mu.
 func (s *suspect) current() evidence.Progress {
 	s.proof.mu.Lock()
 	defer s.proof.mu.Unlock()
@@ -124,14 +124,16 @@ func (s *suspect) current() evidence.Progress {
 }
 
 // report tells the judge of the latest frames of the station and of the witnesses, and reports whether that clears the
-// station. The reader has told the judge of all claims before these frames.
+// station. The judge needs each claim before any later frame, and the reader has already told it of all claims that preceded
+// these frames.
 func (s *suspect) report() (cleared bool) {
 	p := s.proof
 	if n := s.neighbor; n != nil {
 		own, echoed, heard := n.lastReply(), later(n.lastSeen(), s.pinger.timed().measured), s.witnesses.lastHeard(s.host)
 		trusted, needed := n.trustedFrom(), s.neededAnswers()
 		if !s.reached(own.flushed) {
-			own.flushed = time.Time{} // a source filter may have dropped the probe, so the answer only shows that the station lives
+			// A source filter may have dropped the probe, so the answer only shows that the station lives.
+			own.flushed = time.Time{}
 		}
 		p.locked(func() {
 			s.facts.Distrust(p.at(trusted))
@@ -169,7 +171,8 @@ func (s *suspect) neededAnswers() int {
 	return proofRounds(loss)
 }
 
-// refutedBy returns how many earlier rounds a finding shows to have been wrong. Each of them must have lost a frame.
+// refutedBy returns how many earlier rounds are contradicted by f, the finding of the latest round. Each of these rounds must
+// have lost a frame, so the number shows how lossy the link is.
 func (s *suspect) refutedBy(f finding) (lost int) {
 	p, unanswered := s.proof, s.overdueProbes()
 	p.mu.Lock()
@@ -177,14 +180,15 @@ func (s *suspect) refutedBy(f finding) (lost int) {
 	switch {
 	case f == released: // the station lives, so it should not have been silent
 		return unanswered
-	case f == owned && !p.switchMayHaveClaimed(): // it still has the address, so it should not have seemed to let go either
+	// A station that still has the address should neither have been silent nor have seemed to let go.
+	case f == owned && !p.switchMayHaveClaimed():
 		return unanswered + s.progress.LetGo
 	}
 	return 0
 }
 
-// overdueProbes returns the number of probes in the station's current silence. If that has lasted for two round trips at most,
-// the answers may only be late, and none counts.
+// overdueProbes returns the number of probes in the station's current silence. It returns 0 if the silence has lasted for two
+// round trips at most, because the answers may only be late.
 func (s *suspect) overdueProbes() int {
 	if s.rounds.silent() && time.Since(s.rounds.silentSince) > 2*max(s.proof.roundTrip, s.pinger.lag()) {
 		return s.progress.Silent
@@ -200,12 +204,13 @@ func (p *proof) switchMayHaveClaimed() bool {
 	return time.Since(p.broadcastAt) < answerWindow+p.roundTrip
 }
 
-// conclude notes what the last round has shown.
+// conclude returns what the last round has shown, and records it in the history of the rounds and in the result of the proof.
 func (s *suspect) conclude() finding {
 	p, now := s.proof, s.current()
 	f := findingOf(s.progress, now)
 	lost := s.refutedBy(f)
-	if f == owned && lost > 1 && s.neighbor != nil { // several probes in a row were lost, as behind a limit on the rate of ARP
+	// If several probes in a row were lost, as behind a limit on the rate of ARP, missing answers prove nothing for a while.
+	if f == owned && lost > 1 && s.neighbor != nil {
 		s.neighbor.distrust()
 	}
 	s.progress = now
@@ -232,7 +237,8 @@ func (s *suspect) conclude() finding {
 	return f
 }
 
-// setHasAddress records whether the station has the address.
+// setHasAddress records whether the station has the address, and keeps the prover's count of such suspects. When the station
+// stops answering, it wakes the other proofs that wait for the same host.
 func (s *suspect) setHasAddress(has bool) {
 	switch {
 	case has && !s.rounds.hasAddress:
@@ -247,16 +253,18 @@ func (s *suspect) setHasAddress(has bool) {
 }
 
 const (
-	// An owner that had the address in the last round gets ownedDelay to answer the probe, which saves the request after it.
+	// An owner that had the address in the last round gets ownedDelay to answer the probe. If it answers in that time, the
+	// round need not send the request for the owner's own address.
 	ownedDelay = minRound / 2
 
-	// witnessDelay is how long a round waits for a host that was not silent before, until it asks a witness.
+	// witnessDelay is how long a round waits for the host's answer before it asks a witness, unless the host was already
+	// silent.
 	witnessDelay = 2 * time.Millisecond
 
 	// An unknown station may have the address too, so one round in broadcastRounds is also broadcast. Inconclusive rounds do not count.
 	broadcastRounds = 4
 
-	// recheckBurst is how many broadcasts a round of a recheck has, minRound apart.
+	// recheckBurst is how many broadcasts each round sends, minRound apart, with [ProofConfig.Recheck].
 	recheckBurst = 4
 
 	// maxUnsent is how long Prove keeps trying when it can send no probe.
@@ -322,8 +330,8 @@ func (s *suspect) nextFrames() int {
 	return frames
 }
 
-// extraTarget returns where the next round sends a second probe, or nil. As a rule that is a broadcast, to find other
-// stations. Broadcasts end at the first claim, because a switch may answer each of them.
+// extraTarget returns the MAC to which the next round sends a second probe, or nil. Usually the second probe is a broadcast,
+// which finds other stations. Broadcasts end at the first claim, because a switch may answer each of them.
 func (s *suspect) extraTarget() net.HardwareAddr {
 	p := s.proof
 	p.mu.Lock()
@@ -332,18 +340,20 @@ func (s *suspect) extraTarget() net.HardwareAddr {
 	case s.unknown(), s.rounds.hasAddress, s.rounds.toBroadcast > 0, s.needsCopy():
 	case p.claims == 0:
 		return frame.Broadcast
-	case s.host.Addr.Is6() && s.progress.LetGo == 0: // the host may have lost its own address, and then hears only the multicast group
+	// The usual IPv6 probe goes to the host's own address. A host that has lost that address hears only this second probe,
+	// which goes to the multicast group.
+	case s.host.Addr.Is6() && s.progress.LetGo == 0:
 		return s.target()
 	}
 	return nil
 }
 
-// needsCopy reports whether a source filter drops the probes, so that each must be repeated from this host's own address.
-// With IPv6 they come from that address anyway.
+// needsCopy reports whether a source filter drops the probes, so that each must be repeated from this host's own address. With
+// IPv6 the probes come from that address anyway.
 func (s *suspect) needsCopy() bool { return !s.unknown() && s.proof.sender.filter.drops() }
 
 // reached reports whether a probe that was sent at a time has passed all source filters, as far as this Wire can tell.
-// s.neighbor is not nil.
+// s.neighbor must not be nil.
 func (s *suspect) reached(sent time.Time) bool {
 	sender, addr := s.proof.sender, s.proof.config.Addr
 	return addr.Is6() || !sender.source(addr).IsValid() || sender.filter.reaches(s.host.Addr, sent)
@@ -415,7 +425,8 @@ func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.Hardwar
 	return at, err
 }
 
-// ask follows a probe with requests to the station and to a witness, until the station answers or the window ends.
+// ask follows a probe with requests to the station and to a witness, and waits until the station answers or answerWindow is
+// over.
 func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 	p, asked := s.proof, s.rounds.began
 	if s.rounds.hasAddress && !s.pinger.unanswered && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
@@ -431,8 +442,8 @@ func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 		}
 		heard, asked = r.heard, r.at
 	}
-	// A switch that limits the rate of ARP could drop each request to a silent host, and pass a later one to the
-	// witness. So the witness is asked right after such a host.
+	// A switch that limits the rate of ARP could drop each request to a host, and pass a later request to the witness. The
+	// host would then seem to be gone. So if the host was silent in the last round, the witness is asked right after it.
 	answered := !s.rounds.silent() && s.awaitAnswer(ctx, heard, asked.Add(witnessDelay))
 	if !answered && s.kind != stranger {
 		if err := s.witnesses.ask(ctx, res, asked); err != nil {
@@ -450,7 +461,8 @@ func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 	return nil
 }
 
-// awaitAnswer reports whether the station claims the address until a time, or heard is closed. heard may be nil.
+// awaitAnswer waits until the station claims the address or heard is closed, and reports whether either happened before until.
+// heard may be nil.
 func (s *suspect) awaitAnswer(ctx context.Context, heard <-chan struct{}, until time.Time) bool {
 	t := time.NewTimer(time.Until(until))
 	defer t.Stop()
@@ -476,14 +488,14 @@ const (
 	// maxRound is the longest time between the rounds of a silent host. It keeps a long wait at 30 frames a second.
 	maxRound = 100 * time.Millisecond
 
-	// A station that keeps answering is asked slowFactor times less often. It may go on for a whole TTL.
+	// A station that keeps answering is asked slowFactor times less often. Its answers may go on for a whole session_ttl.
 	slowFactor = 20
 
 	// After an answer, quickRounds silent rounds follow without a pause, so that one lost frame does not slow the proof.
 	quickRounds = 3
 
 	// cappedStrangerPause is the time between two rounds under a budget, while a station that is no known owner answers for
-	// the address. It will hardly let go, and other proofs need the frames.
+	// the address. Such a station is unlikely to let go, and other proofs need the frames.
 	cappedStrangerPause = 2 * time.Second
 )
 
@@ -491,10 +503,10 @@ const (
 type finding int
 
 const (
-	inconclusive finding = iota // nothing
-	owned                       // a claim
-	released                    // an answer for the station's own address only
-	silent                      // an unanswered probe that counts towards a silence
+	inconclusive finding = iota // the round has added no evidence
+	owned                       // the station has claimed the address
+	released                    // the station has answered for its own address only
+	silent                      // the station has not answered, and the probe counts towards a silence
 )
 
 func findingOf(before, after evidence.Progress) finding {
@@ -511,16 +523,16 @@ func findingOf(before, after evidence.Progress) finding {
 
 // roundHistory is what a suspect remembers of its rounds, to plan the next one.
 type roundHistory struct {
-	count, lost int       // all rounds, and those in which a frame turned out to be lost
+	count, lost int       // the number of rounds, and how many of them turned out to have lost a frame
 	began       time.Time // the start of the last round
 	answered    time.Time // the start of the last round with a claim that was not a switch's
-	hasAddress  bool      // the last finding was a claim
-	silentSince time.Time // the start of the current run of unanswered rounds; zero: the last round had an answer
-	unsentSince time.Time // likewise for probes that could not be sent
+	hasAddress  bool      // the last conclusive round found that the station has the address
+	silentSince time.Time // the start of the current run of unanswered rounds; zero if the last round had an answer
+	unsentSince time.Time // since when no probe could be sent; zero if the last probe was sent
 	fruitless   int       // inconclusive rounds in a row
 	quick       int       // how many more silent rounds follow without a pause
-	toBroadcast int       // findings until the next broadcast
-	ticket      uint64    // the place in the queue of the budget, kept while the evidence grows; 0: none
+	toBroadcast int       // how many conclusive rounds remain until the next broadcast
+	ticket      uint64    // the place in the budget's queue, kept while the evidence grows; 0 without a place
 }
 
 func (r *roundHistory) silent() bool { return !r.silentSince.IsZero() }
@@ -541,8 +553,9 @@ func (r *roundHistory) add(f finding, lost int) {
 	}
 }
 
-// spacing returns the time from a silent round to the next. It spreads the missing probes over the time that is left, and backs
-// off while rounds are inconclusive. Under a budget all but the last two go at once, before other proofs take the frames.
+// spacing returns the time from a silent round to the next. It spreads the missing probes over the time that is left, and
+// backs off while rounds are inconclusive. Under a budget all probes but the last two go at once, before other proofs take the
+// frames.
 func (r *roundHistory) spacing(missing int, left time.Duration, capped bool) time.Duration {
 	backoff := min(time.Duration(r.fruitless)*answerWindow, maxRound)
 	switch {
@@ -580,7 +593,8 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 	case !s.rounds.silent(): // the station has answered, so only the spacing below applies
 	case lack.Probes > 0: // the silence needs more probes
 		s.rest(ctx, began.Add(s.rounds.spacing(lack.Probes, until.Sub(began), p.capped())))
-	case p.capped(), s.unknown() && claimed: // all probes are sent, and another would use the budget or make a switch answer again
+	// All probes are sent. A further probe would use the budget, or make a switch answer again.
+	case p.capped(), s.unknown() && claimed:
 		s.rest(ctx, until)
 		s.reportAll(ctx)
 	default: // all probes are sent, but one more at the end finds a host that has stalled for longer than assumed
@@ -592,8 +606,8 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 	}
 }
 
-// space waits at least minRound after the last frame. While the station has the address it may wait longer: see
-// ownedSpacing. That wait ends when the host releases another address, because its addresses often expire together.
+// space waits until minRound after last, the time of the last frame. While the station has the address, it may wait longer;
+// see ownedSpacing. The longer wait ends when the host releases another address, because its addresses often expire together.
 func (s *suspect) space(ctx context.Context, last time.Time) {
 	var released <-chan struct{}
 	if s.rounds.hasAddress && s.neighbor != nil {
@@ -613,10 +627,12 @@ func (s *suspect) ownedSpacing() time.Duration {
 	return shared
 }
 
-// keepsAnswering reports whether the station has claimed the address in the last round, later than a killed owner's kernel could.
+// keepsAnswering reports whether the station has claimed the address in the last round, although the address of a killed owner
+// would have expired by then. Such a station is probed less often.
 func (s *suspect) keepsAnswering() bool {
 	quickFor := s.proof.config.Lifetime
-	if s.kind != owner { // only a long silence can clear such a station, so quick probes would gain little
+	// Only a long silence can clear a station that is no previous owner, so quick probes would gain little.
+	if s.kind != owner {
 		quickFor = min(quickFor, steadyAfter)
 	}
 	return quickFor > 0 && time.Since(s.proof.began) >= quickFor && s.rounds.hasAddress && s.rounds.fruitless == 0

@@ -12,32 +12,35 @@ const (
 	// because NAT, IPVS or an address on lo may answer pings for an address that the owner has released.
 	ownedPause = 500 * time.Millisecond
 
-	// leastPings is the minimum of pings between two rounds. It matters when thousands of addresses share ownedRate.
+	// leastPings is the least number of pings between two rounds. When thousands of addresses share ownedRate, the pings of
+	// each address are far apart, so this number lengthens ownedPause.
 	leastPings = 5
 
 	// A false alarm is a missing ping while ARP still finds the address. After maxFalseAlarms in quick succession,
 	// the owner counts as dropping or limiting the pings.
 	maxFalseAlarms = 4
 
-	// steadyAfter is how long pings must be answered without a false alarm before their end counts as a hint.
+	// steadyAfter is how long pings must be answered without a false alarm before the end of the answers suggests that the
+	// owner has released the address.
 	steadyAfter = 100 * time.Millisecond
 
-	// contradictions is how many answered pings show that the address is still there. One may have been sent before the release.
+	// contradictions is how many pings must be answered to contradict a release that ARP suggests. A single ping may have been
+	// sent before the release.
 	contradictions = 2
 )
 
-// A pinger pings the floating address at one previous owner, so that a proof needs little ARP until the answers stop.
-// The goroutine of its suspect owns it.
+// A pinger pings the floating address at one previous owner, so that a proof needs little ARP until the answers stop. The
+// goroutine of its suspect owns it. A wait is one call of suspect.awaitPingsEnd, between two rounds.
 type pinger struct {
 	host Host
 	off  bool // the station is not pinged
 
 	seen       int64     // the count of answers when the last wait ended
 	unanswered bool      // the last wait ended because answers were missing
-	steady     time.Time // the last false alarm, or the start of the first wait
+	steady     time.Time // the time of the last false alarm, or else the start of the first wait
 	last       time.Time // when an answer was seen last
 
-	falseAlarms int // each doubles the number of missing answers that end a wait
+	falseAlarms int // each false alarm doubles the number of missing answers that end a wait
 
 	mu        pollingMutex // guards all following fields
 	answers   int64
@@ -84,17 +87,21 @@ func (g *pinger) lostPing() bool {
 	return g.stopwatch.lost()
 }
 
-// lag returns how long answers wait in a queue, or 0 on an idle link.
+// lag returns the round trip of the pings in whole multiples of minRound. That is how long they wait in queues, and 0 on an
+// idle link.
 func (g *pinger) lag() time.Duration { return g.timed().roundTrip.Truncate(minRound) }
 
-// dropped reports whether pings tell nothing about the address.
+// dropped reports whether pings are off, or the owner seems to drop them. A missing answer then says nothing about the
+// address.
 func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarms }
 
-// owned records that the owner has the address, according to ARP.
+// owned records that ARP has found the address at the owner. If missing pings had suggested a release, they were a false
+// alarm.
 func (g *pinger) owned(now time.Time) {
 	switch {
 	case g.unanswered && g.last.Sub(g.steady) >= ownedPause:
-		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now // pings had worked for long, so this is a chance loss: do not add it up
+		// Pings had worked for long, so this loss is chance, and does not add to earlier false alarms.
+		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now
 	case g.unanswered:
 		g.falseAlarms, g.steady = g.falseAlarms+1, now
 	case g.steady.IsZero():
@@ -109,10 +116,11 @@ type hint int
 const (
 	noHint      hint = iota
 	pingsEnded       // the address was answering steadily, and has stopped
-	pingsAnswer      // it still answers
+	pingsAnswer      // the address still answers pings
 )
 
-// hint returns what the pings say about the last round, which has pinged the address too.
+// hint returns what the pings suggest about the address. It counts the answers since the last wait, because each round pings
+// the address too.
 func (g *pinger) hint() hint {
 	switch since := g.count() - g.seen; {
 	case since >= contradictions:
@@ -135,7 +143,8 @@ func (s *suspect) ping() {
 	}
 }
 
-// awaitPingsEnd pings the address until the answers stop, the next round is due, or ctx ends. It proves nothing.
+// awaitPingsEnd pings the address until the answers stop, the next round is due, or ctx ends. The end of the answers proves no
+// release, and only starts the next round early.
 func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 	p, g := s.proof, s.pinger
 	g.owned(time.Now())
@@ -154,7 +163,8 @@ func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
 			g.unanswered = missing >= queued+queued/2+1<<g.falseAlarms
 		default:
 			g.last = time.Now()
-			for i := 0; i <= missing && queued == 0; i++ { // on a congested link, missing answers are late rather than lost
+			// Measure the loss only on an idle link. On a congested link, missing answers are late rather than lost.
+			for i := 0; i <= missing && queued == 0; i++ {
 				p.neighbors.losses.add(s.target(), i < missing, g.last)
 			}
 			missing = 0

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Time is the time since the proof began. Frames from before that have a negative one, and do not count.
+// Time is the time since the proof began. Frames from before that have a negative Time, and do not count.
 type Time = time.Duration
 
 const never Time = -1
@@ -19,7 +19,7 @@ const silenceLasts = time.Second
 
 // Terms say what is assumed of a station that has the address.
 type Terms struct {
-	Probes int           // it answers at least one of so many probes in a row
+	Probes int           // the station answers at least one of so many probes in a row
 	Pause  time.Duration // covers its longest stall and one round trip, because a stall also drops answers under way
 	Answer time.Duration // covers its round trip
 }
@@ -36,8 +36,8 @@ const (
 
 // A Judge holds the evidence of one proof. Set its fields before the first call.
 type Judge struct {
-	Terms    Terms // of any station that is heard during the proof
-	Expiry   Time  // from then on, no previous owner's kernel should have the address
+	Terms    Terms // the terms for any station that is heard during the proof
+	Expiry   Time  // from this time on, no previous owner's kernel should have the address
 	Distinct bool  // a station's answer to a probe for its MAC never looks like a switch's
 
 	suspects []*Suspect

@@ -18,8 +18,8 @@ type Suspect struct {
 	terms  Terms
 	claims int
 
-	probed, claimed, alive, heard, read Time // the latest of each
-	trusted                             Time // an earlier probe cannot end the proof
+	probed, claimed, alive, heard, read Time // the latest probe, claim, answer and other frame, and the time of the last Read
+	trusted                             Time // a probe before this time cannot end the proof
 
 	release release
 	silence silence
@@ -28,7 +28,7 @@ type Suspect struct {
 // release is the evidence that a living station has let go.
 type release struct {
 	series        // confirmed by its own answers
-	fresh    Time // the first trusted probe after the first of those answers; 0: none yet
+	fresh    Time // the first trusted probe after the first confirming answer; 0 until there is one
 	complete bool
 }
 
@@ -133,7 +133,7 @@ func (s *Suspect) silentBy(t Time) bool {
 // A Lack is what a silence still needs.
 type Lack struct {
 	Probes int
-	Until  Time // the last two probes must wait until then; if Probes is 0, the last answer is due then
+	Until  Time // the earliest time for the last two probes; if Probes is 0, when the last answer is due
 }
 
 // lacks returns the kind of silence that is under way, and what it needs (rules 6 to 8).
@@ -166,7 +166,7 @@ func (s *Suspect) lackOf(probes []Time, n int) Lack {
 // Progress tells the sender how far the evidence against a suspect has come.
 type Progress struct {
 	Target        string // the MAC to probe; empty: broadcast
-	Claims        int    // that have erased the evidence
+	Claims        int    // how many claims have erased the evidence
 	LetGo, Silent int    // the probes that count for a release, and for a silence
 	Lack          Lack
 }
