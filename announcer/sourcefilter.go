@@ -14,23 +14,23 @@ import (
 	"github.com/consul-vip/consul-vip/announcer/internal/pace"
 )
 
-// filterMisses in a row show a source filter. On a link that loses a tenth of all probes, one test in a million finds
-// a filter that is not there.
+// filterMisses is how many tests in a row must be misses to show a source filter. On a link that loses a tenth of all probes,
+// one test in a million finds a filter that is not there.
 const filterMisses = 6
 
-// sourceFilter knows whether the network drops ARP from 0.0.0.0, as the port security of hypervisors does. A probe to one
-// MAC then needs a copy from this host's own address. Copies are not sent everywhere, because a host with proxy ARP
-// answers them for an address that it does not have. Nor can they replace the probes: with arp_ignore = 2 or rp_filter, an
-// owner may answer only those.
+// sourceFilter knows whether the network drops ARP from 0.0.0.0, as the port security of hypervisors does. A probe to one MAC
+// then needs a copy from this host's own address. Copies are not sent everywhere, because a host with proxy ARP answers them
+// for an address that it does not have. Nor can they replace the probes: with arp_ignore = 2 or rp_filter, an owner may answer
+// only the probes.
 //
-// The test is a probe for another host's own address. It is a miss if the host answers only a request behind it. Silence
-// changes nothing. The filter sits at this host's port, so one host's misses count for all.
+// The test is a probe for another host's own address. It is a miss if the host answers only the request that follows the
+// probe. Silence changes nothing. The filter sits at this host's port, so one host's misses count for all.
 //
 // The zero value is ready to use. It is safe for concurrent use.
 type sourceFilter struct {
 	mu     sync.Mutex                 // guards all following fields
 	paths  map[netip.Addr]*testedPath // by the other host's address
-	found  time.Time                  // since when some path has filterMisses; zero: none has
+	found  time.Time                  // since when some path has had filterMisses misses; zero if no filter is known
 	passed bool                       // some host has answered a test
 	alone  bool                       // there is no host to test
 	turn   int
@@ -39,8 +39,8 @@ type sourceFilter struct {
 // A testedPath is what the tests of one host have shown.
 type testedPath struct {
 	host   Host
-	probed time.Time // of the oldest test that has no result yet; zero: there is none
-	misses int       // in a row
+	probed time.Time // when the oldest test without a result was sent; zero if there is none
+	misses int       // how many tests in a row were misses
 	passed bool      // the host has answered a test
 }
 
@@ -69,7 +69,8 @@ func (f *sourceFilter) answered(addr netip.Addr, from net.HardwareAddr) {
 	}
 }
 
-// flushed records that a host has answered a request that was sent at a time, and returns the state of its tests.
+// flushed records that the host at addr has answered a request that was sent at asked. An open test that preceded the request
+// becomes a miss. It returns whether a test is still open, and the number of misses in a row.
 func (f *sourceFilter) flushed(addr netip.Addr, asked time.Time) (open bool, misses int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,7 +87,7 @@ func (f *sourceFilter) flushed(addr netip.Addr, asked time.Time) (open bool, mis
 	return !p.probed.IsZero(), p.misses
 }
 
-// reconsider ends a finding that no path supports any more. f.mu is locked.
+// reconsider forgets that a filter was found, unless some path still has filterMisses misses. f.mu is locked.
 func (f *sourceFilter) reconsider() {
 	for _, p := range f.paths {
 		if p.misses >= filterMisses {
@@ -96,8 +97,9 @@ func (f *sourceFilter) reconsider() {
 	f.found = time.Time{}
 }
 
-// next returns the one of the members whose turn it is. Each wire begins at another offset, so that a large cluster does not
-// test one host at once. It forgets the hosts that have left, but a finding ends only with the next answer.
+// next returns the member whose turn it is to be tested. Each wire begins at another offset, so that the hosts of a large
+// cluster do not all test the same member. next forgets the hosts that have left, but a filter that their tests have found is
+// forgotten only at the next answer.
 func (f *sourceFilter) next(members []Host, offset int) (h Host, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -119,7 +121,8 @@ func (f *sourceFilter) drops() bool {
 	return !f.found.IsZero()
 }
 
-// mayDrop is drops, but is also true while the first test has no result.
+// mayDrop reports whether a filter was found, or is not ruled out yet because no host has answered a test. Without a host to
+// test, no filter is assumed.
 func (f *sourceFilter) mayDrop() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -136,9 +139,9 @@ func (f *sourceFilter) reaches(addr netip.Addr, sent time.Time) bool {
 	return f.paths[addr] != nil && f.paths[addr].passed
 }
 
-// TrySourceFilter tests whether the network drops probes for their sender address; see [Options.Source]. Each call tries the
-// next of some hosts that answer probes, and reports whether that host has answered. Without a filter it takes one or two
-// frames. Call it now and then, because a filter may be added at any time.
+// TrySourceFilter tests whether the network drops probes for their sender address; see [Options.Source]. hosts must be hosts
+// that answer probes. Each call tests the next of them, and reports whether that host has answered. Without a filter it takes
+// one or two frames. Call it now and then, because a filter may be added at any time.
 //
 // It does nothing for IPv6, where a probe for a host's own address would disable that address while it is tentative.
 func (w *Wire) TrySourceFilter(ctx context.Context, hosts []Host) (answered bool) {
@@ -173,15 +176,15 @@ func (ns *neighbors) askAndWait(ctx context.Context, n *neighbor) bool {
 	return err == nil && sleepUntil(ctx, r.at.Add(maxAnswer), r.heard) == nil && r.answered()
 }
 
-// requestAtLeisure sends a request that leaves a budget to proofs and host checks first.
+// requestAtLeisure sends a request with a low priority, so that under a budget proofs and host checks go first.
 func (ns *neighbors) requestAtLeisure(ctx context.Context, n *neighbor) (*neighborRequest, error) {
 	return ns.reserveAndRequest(ctx, pace.ProbeClass, n, normalRank)
 }
 
 // filterTest encodes a probe for the own address of a host that has answered.
 //
-// The probe must stay unicast: dhcpcd takes a broadcast one for a conflict, and drops its address. systemd-networkd can do so even
-// for this one; see docs/internals/rare-moves.md#a-host-loses-its-own-address.
+// The probe must stay unicast: dhcpcd takes a broadcast probe for a conflict, and drops its address. systemd-networkd can do
+// so even for a unicast probe; see docs/internals/rare-moves.md#a-host-loses-its-own-address.
 func (ns *neighbors) filterTest(n *neighbor) encoder {
 	return func(own net.HardwareAddr) frame.Frame {
 		h := n.host

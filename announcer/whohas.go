@@ -32,16 +32,17 @@ type Answer struct {
 	// Delay is the shortest time from a probe to an answer.
 	Delay time.Duration
 
-	// Direct: the station has also answered when it alone was asked. A switch that
-	// suppresses ARP, and a proxy, answer broadcasts for others.
+	// Direct says that the station has also answered when it alone was asked. A switch that suppresses ARP, and a proxy,
+	// answer broadcasts for others.
 	Direct bool
 }
 
-// WhoHas probes for an address and returns the other stations that have it, ordered by
-// their first answers. It asks everybody q.Tries times, and then each station that has
-// answered by itself, which takes one more window. This host does not answer.
+// WhoHas probes for an address and returns the other stations that have it, ordered by their first answers. It asks everybody
+// q.Tries times, and then sends a unicast probe to each station that has answered, which takes one more window. This host does
+// not answer.
 //
-// If nobody answers and [Wire.Copies] is true, it starts again and asks as a client does. A proxy may answer that.
+// If nobody answers and [Wire.Copies] is true, WhoHas starts again and sends ordinary requests, as a client does. A host with
+// proxy ARP may answer those requests.
 //
 // The error wraps ErrNotSent if no frame could be sent: whether anybody has the address is
 // then unknown. Else it wraps errUnsupportedFamily, or is ErrClosed or the cause of ctx.
@@ -96,7 +97,7 @@ type whoHas struct {
 	asClient bool // it sends requests instead of probes
 
 	mu      sync.Mutex          // guards all following fields
-	asked   map[mac48]time.Time // when each station was last probed, and the broadcast address
+	asked   map[mac48]time.Time // when each MAC, including the broadcast address, was last probed
 	answers []Answer
 }
 
@@ -113,7 +114,7 @@ func (c *whoHas) ask(ctx context.Context, to net.HardwareAddr) error {
 	})
 }
 
-// record is called by the reader goroutine.
+// record adds a claim to the answers. The reader calls it.
 func (c *whoHas) record(claim Claim) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,13 +162,15 @@ func (w *Wire) Request(ctx context.Context, addr, source netip.Addr, to net.Hard
 	})
 }
 
-// Copies reports whether ready, released and signals about addr take two frames for a single MAC; see [Options.Source].
-// They cannot wait for a test, so they are copied until one has ruled a filter out. With IPv6 none does.
+// Copies reports whether ready, released and signals about addr take two frames for a single MAC; see [Options.Source]. These
+// frames cannot wait for the test for a source filter, so they are copied until a test has ruled a filter out. IPv6 has no
+// such test, so there they are always copied.
 func (w *Wire) Copies(addr netip.Addr) bool {
 	return (w.family == IPv6 || w.sender.filter.mayDrop()) && w.sender.source(addr).IsValid()
 }
 
-// sendProbes sends a probe for addr that carries n to each MAC, even if one fails. Only the first may be a station's.
+// sendProbes sends a probe for addr that carries n to each MAC, even if one fails. Only the first MAC may be a single
+// station's, because no other gets a copy.
 func (w *Wire) sendProbes(ctx context.Context, class pace.Class, addr netip.Addr, n Nonce, macs ...net.HardwareAddr) error {
 	addr, err := w.family.unmap(addr)
 	if err != nil {
