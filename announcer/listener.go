@@ -15,11 +15,11 @@ import (
 // A Claim is a frame in which another station says that an address is its own.
 type Claim struct {
 	Addr     netip.Addr
-	MAC      net.HardwareAddr // of the claiming station, never of this host
+	MAC      net.HardwareAddr // the claiming station's MAC, which is never one of this host's
 	Received time.Time        // by the kernel; on the monotonic clock
 
 	// Indirect says that the frame answers a probe, which a switch may do in the name of MAC (RFC 9161). With IPv6 an
-	// announcement looks the same. The answer to [Wire.Request] is direct.
+	// announcement looks the same, and is Indirect too. The answer to [Wire.Request] is never Indirect.
 	Indirect bool
 }
 
@@ -28,14 +28,13 @@ type Claim struct {
 type Listener struct {
 	all   *subscribers[*Listener]
 	addr  netip.Addr
-	since time.Time // set before the reader sees the Listener, then constant
+	since time.Time // earlier claims are ignored; set before the reader sees the Listener, then constant
 
 	claims   chan Claim  // holds the latest claim; only the reader sends
-	callback func(Claim) // if set, it gets every claim instead
+	callback func(Claim) // if it is set, it gets every claim, and the channel gets none
 }
 
-// Claims returns the channel of claims. It holds one claim: a newer one replaces
-// one that was not received. It is never closed.
+// Claims returns the channel of claims. It holds one claim, and a newer claim replaces an unread one. It is never closed.
 func (l *Listener) Claims() <-chan Claim { return l.claims }
 
 // Close ends the subscription. The channel may still hold a claim from before. It
@@ -70,7 +69,7 @@ type probeListener interface {
 // probeListeners delivers the probes for each address. It is safe for concurrent use.
 type probeListeners struct {
 	own      *ownMACs
-	groups   *socket.Groups // to which IPv6 sends the probes; nil: there are none to join
+	groups   *socket.Groups // the multicast groups to which IPv6 probes go; nil if there are none to join
 	failures *failurelog.Log
 	byAddr   subscribers[probeListener]
 }
@@ -95,7 +94,8 @@ func (ls *probeListeners) deliver(m message) {
 	case kindProbe:
 		all := ls.byAddr.of(m.Target)
 		if len(all) == 0 || m.Nonce != (Nonce{}) && ls.own.mayBeOwn(m.MAC) {
-			return // a switch may reflect our own ready, which would pass for released: they have the same nonce
+			// A switch may reflect this host's own ready frame. That would pass for released, which has the same nonce.
+			return
 		}
 		for _, l := range all {
 			l.recordProbe(m)
@@ -121,8 +121,8 @@ func (ss *subscribers[S]) of(addr netip.Addr) []S {
 	return ss.byAddr[addr]
 }
 
-// add adds s. It calls subscribed, which may be nil, under the lock. So a frame that was dispatched
-// without s was received before that call.
+// add subscribes s to addr. It calls subscribed, which may be nil, under the lock. So any frame that s has missed was received
+// before subscribed ran.
 func (ss *subscribers[S]) add(addr netip.Addr, s S, subscribed func()) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
@@ -135,7 +135,6 @@ func (ss *subscribers[S]) add(addr netip.Addr, s S, subscribed func()) {
 	ss.byAddr[addr] = append(slices.Clip(ss.byAddr[addr]), s)
 }
 
-// remove removes s if it is there.
 func (ss *subscribers[S]) remove(addr netip.Addr, s S) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()

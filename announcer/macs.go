@@ -18,7 +18,7 @@ const maxHeard = 4096
 type heard struct {
 	mu        pollingMutex // guards all following fields
 	last      map[mac48]time.Time
-	forgotten time.Time // the latest entry that was dropped when last was full
+	forgotten time.Time // the latest time that was dropped from last when the map was full
 }
 
 // add records a frame from mac.
@@ -35,7 +35,7 @@ func (h *heard) add(mac net.HardwareAddr, at time.Time) {
 	if h.last == nil {
 		h.last = map[mac48]time.Time{}
 	}
-	h.last[key] = later(h.last[key], at) // the reader of pings may lag behind the other one
+	h.last[key] = later(h.last[key], at) // pings may be read later than ARP frames that arrived after them
 }
 
 // from returns when the last frame from one of the MACs was received, or the zero Time.
@@ -50,7 +50,7 @@ func (h *heard) from(macs ...net.HardwareAddr) (last time.Time) {
 	return last
 }
 
-// maybeSince reports whether a frame from mac was received after t, or such a frame may be forgotten.
+// maybeSince reports whether a frame from mac was received after t, or may have been among the frames that were forgotten.
 func (h *heard) maybeSince(mac net.HardwareAddr, t time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -73,12 +73,12 @@ const ownCacheTime = time.Second
 
 // ownMACs knows the MACs of this host. It is safe for concurrent use.
 type ownMACs struct {
-	current  atomic.Pointer[net.HardwareAddr]     // of the interface
+	current  atomic.Pointer[net.HardwareAddr]     // the MAC of the interface
 	lookup   func(net.HardwareAddr) (bool, error) // Options.Own
 	failures *failurelog.Log
 
 	mu     sync.Mutex // guards all following fields
-	since  time.Time  // of the oldest entry of the cache
+	since  time.Time  // when the cache was last emptied
 	cached map[mac48]bool
 }
 
@@ -86,14 +86,14 @@ type ownMACs struct {
 func (o *ownMACs) mac() net.HardwareAddr { return *o.current.Load() }
 
 // isOwn reports whether mac belongs to this host. If the lookup fails, mac counts as foreign: a false claim costs one
-// unnecessary move, but after a missed claim two hosts answer until the other one sends its next frame.
+// unnecessary move, but after a missed claim two hosts answer until the other host sends its next frame.
 func (o *ownMACs) isOwn(mac net.HardwareAddr) bool {
 	own, err := o.lookUp(mac)
 	return own && err == nil
 }
 
-// mayBeOwn reports whether mac belongs to this host, or the lookup fails. Conflicts are not detected with it, so the
-// answer may be cached: when hundreds of addresses move, each asks about the same few MACs.
+// mayBeOwn reports whether mac belongs to this host, or the lookup fails. The detection of conflicts does not use it, so the
+// answer may be cached. That saves many lookups: when hundreds of addresses move, each asks about the same few MACs.
 func (o *ownMACs) mayBeOwn(mac net.HardwareAddr) bool {
 	return o.cache(mac, time.Now(), func() bool {
 		own, err := o.lookUp(mac)
@@ -131,15 +131,16 @@ func (o *ownMACs) cache(mac net.HardwareAddr, now time.Time, ask func() bool) bo
 	return answer
 }
 
-// backlogSenders lets the frames that wait in the socket share one lookup for each sender. A lookup asks the kernel, and takes longer
-// than a machine with hundreds of addresses needs for its next answer. The reader owns it.
+// backlogSenders lets the frames that wait in the socket share one lookup for each sender. A lookup asks the kernel, and a
+// machine with hundreds of addresses sends its answers faster than that, so the reader would fall behind. The reader owns the
+// backlogSenders.
 type backlogSenders struct {
 	own   *ownMACs
-	since time.Time // no lookup in known began earlier
+	since time.Time // when known was last emptied; all its lookups began later
 	known map[mac48]bool
 }
 
-// isOwn is [ownMACs.isOwn] for the sender of a frame. The result is never older than the frame.
+// isOwn is [ownMACs.isOwn] for the sender of a frame. It reuses only a lookup that began after the frame was received.
 func (b *backlogSenders) isOwn(mac net.HardwareAddr, received time.Time) bool {
 	if !received.Before(b.since) {
 		b.since = time.Now()

@@ -16,8 +16,8 @@ const (
 	arpLen      = 28
 )
 
-// copyMark follows the copy of a probe, where Ethernet has padding. Some clients put a target MAC into their requests, which
-// must not pass for a nonce.
+// copyMark marks the copy of a probe, in the place where Ethernet has padding. Some clients put a target MAC into their
+// requests, and without the mark that MAC would pass for a nonce.
 const copyMark = "consul-vip"
 
 // arpAnnouncements encodes a gratuitous request and a gratuitous reply.

@@ -16,12 +16,12 @@ const (
 	// MACLen is the length of an Ethernet address.
 	MACLen = 6
 
-	// MaxPayload is how much of a frame is read. ARP takes 28 bytes, padded to 46, and the messages of neighbor
-	// discovery 64 and their options.
+	// MaxPayload is how much of a frame is read. ARP takes 28 bytes, padded to 46, and a message of neighbor discovery takes
+	// 64 bytes plus its options.
 	MaxPayload = 512
 )
 
-// Broadcast is the MAC of all stations. The encoders of IPv6 replace it by that of a multicast group.
+// Broadcast is the MAC of all stations. The encoders of IPv6 replace it by the MAC of a multicast group.
 var Broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 var zeroMAC = make(net.HardwareAddr, MACLen)
@@ -37,22 +37,22 @@ type Frame struct {
 	Payload []byte
 }
 
-// A Nonce marks a probe as a frame of a handover. The zero Nonce is none.
+// A Nonce marks a probe as a frame of a handover. A plain probe has the zero Nonce.
 type Nonce = [MACLen]byte
 
 // A Message is a decoded ARP or neighbor discovery frame. It shares no memory with the payload.
 type Message struct {
 	MAC    net.HardwareAddr // of the sender
 	Sender netip.Addr       // the address that the sender says it has; unspecified in a probe
-	Target netip.Addr       // the address that is asked for; in a reply, that of the station that asked
+	Target netip.Addr       // the address that is asked for; in a reply, the address of the station that asked
 	Reply  bool
-	Nonce  Nonce // of a probe
+	Nonce  Nonce // set only in a probe
 }
 
 // IsAnswer reports whether m is a reply, and not a gratuitous one.
 func (m Message) IsAnswer() bool { return m.Reply && m.Sender != m.Target }
 
-// AnswersProbe reports whether m is a reply to a station without an address. With IPv6 that goes to all nodes.
+// AnswersProbe reports whether m is a reply to a station without an address. With IPv6 such a reply goes to all nodes.
 func (m Message) AnswersProbe() bool {
 	return m.Reply && (m.Target.IsUnspecified() || m.Target.IsMulticast())
 }
@@ -63,21 +63,21 @@ type Kind int
 // The kinds. Only a probe and a claim have a [Message].
 const (
 	Malformed Kind = iota
-	Foreign        // of another protocol or operation
-	Probe          // its sender has no address
-	Claim          // its sender has one
+	Foreign        // the frame has another protocol or operation
+	Probe          // the sender names no address of its own
+	Claim          // the sender names an address as its own
 )
 
 // Traffic selects the frames of a packet socket.
 type Traffic struct {
 	EtherType uint16
-	Filter    []bpf.RawInstruction // begins behind the Ethernet header; nil: all frames of the type
+	Filter    []bpf.RawInstruction // its offsets count from the end of the Ethernet header; nil passes all frames of the type
 }
 
 // A Protocol resolves the addresses of one family. In each encoder, own is the sender's MAC.
 type Protocol struct {
 	Frames, Pings Traffic
-	Both          Traffic // for one socket in place of those two; zero if their types differ
+	Both          Traffic // selects Frames and Pings for a single socket; zero if their EtherTypes differ
 
 	// Announcements encodes the frames that tell all stations which MAC has addr. router says that this host forwards
 	// packets.
@@ -86,15 +86,15 @@ type Protocol struct {
 	// Request asks for target from source, an address of this host.
 	Request func(to, own net.HardwareAddr, source, target netip.Addr) Frame
 
-	// Probe asks for addr without claiming it. source is an address of this host, and host is one of the receiver;
-	// each may be zero. A Request for host that is sent afterwards, from source, arrives afterwards.
+	// Probe asks for addr without claiming it. source is an address of this host, and host is an address of the receiver; each
+	// may be zero. A Request for host that is sent from source after the probe also arrives after the probe.
 	Probe func(to, own net.HardwareAddr, source, addr, host netip.Addr) Frame
 
 	// NonceProbe encodes a probe from the unspecified address that carries n.
 	NonceProbe func(to, own net.HardwareAddr, addr netip.Addr, n Nonce) Frame
 
-	// Copy encodes a NonceProbe that passes source filters. A kernel takes it for a request from source, and Decode for
-	// the probe.
+	// Copy encodes a NonceProbe that passes source filters. A kernel takes the frame for a request from source, while Decode
+	// takes it for the probe.
 	Copy func(to, own net.HardwareAddr, source, addr netip.Addr, n Nonce) Frame
 
 	// Decode decodes a payload that came from a MAC.

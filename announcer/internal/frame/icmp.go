@@ -24,7 +24,7 @@ const (
 	// networkControl is the type of service of a ping: class selector 6 (RFC 4594, section 3.2). Linux copies it to the reply.
 	networkControl = 0xc0
 
-	// pingID and pingData tell these pings from those of other programs, also in a packet capture.
+	// pingID and pingData tell this package's pings from the pings of other programs, also in a packet capture.
 	pingID   = 0x6376
 	pingData = "consul-vip"
 )
@@ -35,7 +35,7 @@ type Ping struct {
 	Reply               bool
 }
 
-// The filters of the ping sockets pass ICMP with pingID where a header without options has it.
+// The filters of the ping sockets pass ICMP messages whose identifier is pingID. They assume an IP header without options.
 var (
 	icmpFilter   = pingFilter(9, ipv4ICMP, ipv4HeaderLen)
 	icmpv6Filter = pingFilter(6, ipv6ICMP, ipv6HeaderLen)
@@ -65,7 +65,7 @@ func (m Ping) Encode(sequence uint16) []byte {
 		b[0] |= networkControl >> 4
 		return b
 	}
-	const dontFragment = 0x40 // so the identification may be zero (RFC 6864, section 4.1)
+	const dontFragment = 0x40 // with this flag the identification may be zero (RFC 6864, section 4.1)
 	b := make([]byte, ipv4HeaderLen, ipv4HeaderLen+len(body))
 	b[0], b[1], b[6], b[8], b[9] = 4<<4|ipv4HeaderLen/4, networkControl, dontFragment, pingHopLimit, ipv4ICMP
 	binary.BigEndian.PutUint16(b[2:], uint16(ipv4HeaderLen+len(body)))
@@ -97,12 +97,13 @@ func (m Ping) checksum(body []byte) uint16 {
 // IsIPv4 reports whether an IP packet has version 4.
 func IsIPv4(packet []byte) bool { return len(packet) > 0 && packet[0]>>4 == 4 }
 
-// DecodePing decodes an IP packet. It reports whether that is an intact ping of this package, or the reply to one.
+// DecodePing decodes an IP packet. It reports whether the packet is an intact ping of this package, or the reply to such a
+// ping.
 func DecodePing(packet []byte) (m Ping, ok bool) {
 	var body []byte
 	switch {
 	case len(packet) >= ipv4HeaderLen && packet[0] == 4<<4|ipv4HeaderLen/4 && packet[9] == ipv4ICMP:
-		const fragment = 0x3fff // more fragments, and the offset
+		const fragment = 0x3fff // the flag "more fragments" and the fragment offset
 		length := int(binary.BigEndian.Uint16(packet[2:]))
 		if length < ipv4HeaderLen || length > len(packet) ||
 			binary.BigEndian.Uint16(packet[6:])&fragment != 0 || checksum(packet[:ipv4HeaderLen]) != 0 {

@@ -75,8 +75,8 @@ func ndpAnnouncements(own net.HardwareAddr, addr netip.Addr, router bool) []Fram
 	})}
 }
 
-// ndpProbe encodes a solicitation for addr. The answer to one from :: goes to all nodes,
-// so a single host is asked from source, if there is one. An empty nonce tells that from a client's solicitation.
+// ndpProbe encodes a solicitation for addr. The answer to one from :: goes to all nodes, so a single host is asked from
+// source, if source is valid. That probe carries an empty nonce, which tells it from a client's solicitation.
 func ndpProbe(to, own net.HardwareAddr, source, addr, host netip.Addr) Frame {
 	if !IsStation(to) || !source.IsValid() {
 		return ndpNonceProbe(to, own, addr, Nonce{})
@@ -89,9 +89,8 @@ func ndpRequest(to, own net.HardwareAddr, source, target netip.Addr) Frame {
 	return ndpSolicit(to, own, source, target, target)
 }
 
-// ndpSolicit encodes a solicitation for target from an address of this host. Caches learn
-// the MAC of that address from it, and the answer comes to it alone (RFC 4861, sections
-// 7.2.3 and 7.2.4).
+// ndpSolicit encodes a solicitation for target from an address of this host. Caches learn the MAC of that address from it, and
+// the answer goes to that address alone (RFC 4861, sections 7.2.3 and 7.2.4).
 //
 // A single host is asked at its own link-local address, whichever address it is asked for: receive
 // queues, and the links of a bond, keep only the order of packets between the same two addresses. Any
@@ -125,7 +124,7 @@ func ndpCopy(to, own net.HardwareAddr, source, addr netip.Addr, n Nonce) Frame {
 
 func nonceAsOption(n Nonce) ndp.Option { return &ndp.RawOption{Type: ndpNonce, Length: 1, Value: n[:]} }
 
-// ndpTarget returns the MAC to send a solicitation to: that of the target's group in place of a broadcast.
+// ndpTarget returns the MAC to send a solicitation to. In place of a broadcast it returns the MAC of the target's group.
 func ndpTarget(to net.HardwareAddr, target netip.Addr) net.HardwareAddr {
 	if to[0]&1 != 0 {
 		return groupMAC(SolicitedNode(target))
@@ -171,7 +170,8 @@ func decodeNDP(payload []byte, from net.HardwareAddr) (Message, Kind) {
 	return Message{}, Foreign
 }
 
-// ndpBody returns the addresses and the ICMPv6 message of a packet, and Claim if it is worth parsing.
+// ndpBody returns the addresses and the ICMPv6 message of a packet. kind is Claim if the message is worth parsing, and
+// otherwise says why it is not.
 func ndpBody(payload []byte) (source, destination netip.Addr, body []byte, kind Kind) {
 	if len(payload) < ipv6HeaderLen || payload[0]>>4 != 6 {
 		return source, destination, nil, Malformed
@@ -181,7 +181,7 @@ func ndpBody(payload []byte) (source, destination netip.Addr, body []byte, kind 
 	switch {
 	case payload[6] != ipv6ICMP:
 		return source, destination, nil, Foreign
-	case length > len(rest), length < 24: // a target address
+	case length > len(rest), length < 24: // a message needs 24 bytes to hold its target address
 		return source, destination, nil, Malformed
 	}
 	source, _ = netip.AddrFromSlice(payload[8:24])
@@ -196,16 +196,16 @@ func ndpBody(payload []byte) (source, destination netip.Addr, body []byte, kind 
 	return source, destination, body, Claim
 }
 
-// icmpv6Sum returns the checksum over a message with its pseudo-header; 0: the message's
-// own is right (RFC 4443, section 2.3).
+// icmpv6Sum returns the checksum over a message with its pseudo-header. The result is 0 if the message contains its correct
+// checksum (RFC 4443, section 2.3).
 func icmpv6Sum(source, destination netip.Addr, body []byte) uint16 {
 	rest := [4]byte{3: ipv6ICMP}
 	binary.BigEndian.PutUint16(rest[:], uint16(len(body)))
 	return checksum(source.AsSlice(), destination.AsSlice(), rest[:], body)
 }
 
-// solicitation decodes one. As in a cache, its source has the MAC of the option (RFC
-// 4861, section 7.2.3).
+// solicitation decodes a neighbor solicitation. Like a neighbor cache, it takes the sender's MAC from the link-layer address
+// option, if there is one (RFC 4861, section 7.2.3).
 func solicitation(p *ndp.NeighborSolicitation, source, destination netip.Addr, from net.HardwareAddr) (Message, Kind) {
 	mac, has := linkLayerAddress(p.Options, ndp.Source)
 	nonce, hasNonce := nonceOption(p.Options)
@@ -224,8 +224,8 @@ func solicitation(p *ndp.NeighborSolicitation, source, destination netip.Addr, f
 	return m, Claim
 }
 
-// advertisement decodes one. Its target has the MAC of the option, whatever its source (RFC
-// 4861, section 7.2.5).
+// advertisement decodes a neighbor advertisement. The claimed address is its target, whatever its source address is, and the
+// MAC comes from the link-layer address option, if there is one (RFC 4861, section 7.2.5).
 func advertisement(p *ndp.NeighborAdvertisement, destination netip.Addr, from net.HardwareAddr) (Message, Kind) {
 	if p.TargetAddress.IsMulticast() || p.TargetAddress.IsUnspecified() || p.Solicited && destination.IsMulticast() {
 		return Message{}, Malformed
@@ -237,7 +237,7 @@ func advertisement(p *ndp.NeighborAdvertisement, destination netip.Addr, from ne
 	return m, Claim
 }
 
-// linkLayerAddress returns the MAC of an option.
+// linkLayerAddress returns the MAC in the source or target link-layer address option, and whether there is such an option.
 func linkLayerAddress(options []ndp.Option, of ndp.Direction) (net.HardwareAddr, bool) {
 	for _, o := range options {
 		if l, ok := o.(*ndp.LinkLayerAddress); ok && l.Direction == of {
@@ -247,7 +247,7 @@ func linkLayerAddress(options []ndp.Option, of ndp.Direction) (net.HardwareAddr,
 	return nil, false
 }
 
-// nonceOption returns the nonce of a solicitation, if it is one of ours: six bytes.
+// nonceOption returns the nonce of a solicitation, if it has six bytes like the nonces of this package.
 func nonceOption(options []ndp.Option) (n Nonce, found bool) {
 	for _, o := range options {
 		if nonce, ok := o.(*ndp.Nonce); ok {

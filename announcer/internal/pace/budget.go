@@ -24,7 +24,7 @@ type Class int
 
 // The classes.
 const (
-	FirstClass  Class = iota // first announcements and released, for which clients wait
+	FirstClass  Class = iota // first announcements and the released frame, for which clients wait
 	ProofClass               // rounds of proofs
 	ProbeClass               // single probes, of which there may be one a second for each address
 	CheckClass               // all other requests
@@ -41,15 +41,15 @@ func (c Class) asks() bool { return c != FirstClass && c != RepeatClass }
 // A Budget keeps the frames of one host within its [Share]. The zero Budget allows no frame, and a nil one allows
 // all. It is safe for concurrent use.
 type Budget struct {
-	tickets atomic.Uint64 // the last one
+	tickets atomic.Uint64 // the last ticket that was given out
 
 	mu            sync.Mutex // guards all following fields
 	share         Share
 	hostsSettle   time.Time          // when this host may send requests again after a change of the share
-	holdersSettle time.Time          // the same for the rotation of the holders, which changes more often
+	holdersSettle time.Time          // like hostsSettle, for the rotation of the holders, which changes more often
 	queues        [classes][]*Demand // ordered by ticket
-	ranks         [classes]time.Time // of the head of each queue; the earliest is served first
-	sent          []time.Time        // within the last Window, oldest first
+	ranks         [classes]time.Time // when each queue got its head, plus classDelay; the earliest is served first
+	sent          []time.Time        // when the frames of the last Window were sent, oldest first
 	reserved      int
 }
 
@@ -57,10 +57,10 @@ type Budget struct {
 type Demand struct {
 	Class     Class
 	Frames    int
-	Ticket    uint64          // its place in the class; 0: at the end
+	Ticket    uint64          // the place in the queue of the class, from Budget.Ticket; 0 means the end
 	Interrupt <-chan struct{} // a receive ends the wait; may be nil
 
-	wake latest.Wake // set when it is first in its queue, and should try again
+	wake latest.Wake // set when the demand is first in its queue, and should try again
 }
 
 // Limited reports whether frames may have to wait.
@@ -133,7 +133,8 @@ func (b *Budget) Reserve(ctx context.Context, d Demand) (Reservation, error) {
 	}
 }
 
-// rank restarts the waiting time of a class if the head of its queue has changed. b.mu is locked.
+// rank restarts the waiting time of a class if the head of its queue has changed. changed is the index at which a demand was
+// added or removed. b.mu is locked.
 func (b *Budget) rank(c Class, changed int) {
 	if changed == 0 {
 		b.ranks[c] = time.Now().Add(classDelay[c])
@@ -157,7 +158,7 @@ func (b *Budget) wakeHeads() {
 	}
 }
 
-// grant reserves the frames of a class's head, or returns how long to wait.
+// grant reserves the frames of d if it is d's turn and the window has room. Otherwise it returns how long to wait.
 func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -168,7 +169,8 @@ func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 		return Reservation{}, wait
 	}
 	for other := range classes {
-		// Yield to a more urgent class even if its turn is up to a Window away: a frame sent now would still use its share then.
+		// Yield to a more urgent class even if its turn is up to a Window away. A frame that is sent now would still count
+		// against the share when that turn comes.
 		if len(b.queues[other]) > 0 && b.ranks[other].Before(b.ranks[d.Class]) && b.opensIn(other, now) < Window {
 			return Reservation{}, Window
 		}
@@ -176,7 +178,7 @@ func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 	frames := min(d.Frames, b.share.Frames)
 	room := frames
 	if d.Class == RepeatClass {
-		room = min(frames+1, b.share.Frames) // one stays free for a first announcement
+		room = min(frames+1, b.share.Frames) // one frame stays free for a first announcement
 	}
 	if wait := b.roomIn(room, now); wait > 0 {
 		return Reservation{}, wait
@@ -185,7 +187,7 @@ func (b *Budget) grant(d *Demand, now time.Time) (Reservation, time.Duration) {
 	return Reservation{budget: b, left: &frames}, 0
 }
 
-// opensIn returns how long after now a class may send. b.mu is locked.
+// opensIn returns the time until a class may send, or 0 if it may send now. b.mu is locked.
 func (b *Budget) opensIn(c Class, now time.Time) time.Duration {
 	switch {
 	case b.share.Frames == 0:
@@ -200,7 +202,7 @@ func (b *Budget) opensIn(c Class, now time.Time) time.Duration {
 	return b.share.opensIn(now)
 }
 
-// roomIn returns how long after now the window has room for some frames. b.mu is locked.
+// roomIn returns the time until the window has room for a number of frames, or 0 if it has room now. b.mu is locked.
 func (b *Budget) roomIn(frames int, now time.Time) time.Duration {
 	b.sent = slices.DeleteFunc(b.sent, func(at time.Time) bool { return now.Sub(at) >= Window })
 	switch excess := len(b.sent) + b.reserved + frames - b.share.Frames; {
@@ -216,7 +218,7 @@ func (b *Budget) roomIn(frames int, now time.Time) time.Duration {
 // A Reservation is frames of a Budget that one caller may send at once. The zero Reservation allows all frames.
 type Reservation struct {
 	budget *Budget
-	left   *int // guarded by the budget's mu; nil: it allows no frame
+	left   *int // the unsent frames, guarded by the budget's mu; nil if the reservation allows no frame
 }
 
 // Spend calls send if the reservation, or else its budget, has a frame left. Otherwise it returns ErrOverBudget.
@@ -238,7 +240,8 @@ func (r Reservation) Spend(send func() error) error {
 	return err
 }
 
-// take takes one frame, which stays reserved in the budget until it is sent.
+// take takes one frame from the reservation, or else from the budget, and reports whether there was one. The frame stays
+// reserved in the budget until it is sent.
 func (r Reservation) take() bool {
 	b := r.budget
 	b.mu.Lock()
@@ -254,7 +257,7 @@ func (r Reservation) take() bool {
 	return true
 }
 
-// Release returns the frames that were not sent.
+// Release gives the frames that were not sent back to the budget.
 func (r Reservation) Release() {
 	if r.left != nil {
 		r.budget.change(func() { r.budget.reserved, *r.left = r.budget.reserved-*r.left, 0 })

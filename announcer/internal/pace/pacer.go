@@ -34,7 +34,7 @@ type Pacer struct {
 	mu      mutex // guards all following fields; locked while a frame is sent
 	limit   *rate.Limiter
 	running bool
-	closed  error // nil: it is open
+	closed  error // the error that Close was given; nil while the Pacer is open
 	queue   frameQueue
 	seq     uint64
 }
@@ -55,9 +55,9 @@ type queuedFrame struct {
 	seq  uint64
 	send func() error
 
-	index int           // in the queue, -1 after removal; guarded by the pacer's mu
+	index int           // the position in the queue, or -1 after removal; guarded by the pacer's mu
 	err   error         // guarded by the pacer's mu until done is closed
-	done  chan struct{} // closed when it was sent or dropped
+	done  chan struct{} // closed when the frame was sent or dropped
 }
 
 // NewLimiter returns a limiter with the rate of a Pacer.
@@ -99,8 +99,8 @@ func (p *Pacer) Do(ctx context.Context, rank int, send func() error) error {
 	}
 }
 
-// withdraw removes a frame from the queue unless it has left already, and returns its error.
-// Frames are sent under the lock, so none is sent after it has returned.
+// withdraw removes a frame from the queue unless it has left already, and returns its error. Frames are sent under the lock,
+// so the frame cannot be sent after withdraw has returned.
 func (p *Pacer) withdraw(t *queuedFrame) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An Alarm wakes one goroutine at a time that the kernel keeps (timerfd). A timer of the runtime is up to a millisecond
-// late, and wakes threads several times as often.
+// An Alarm lets one goroutine sleep on a timer of the kernel (timerfd). A timer of the runtime is up to a millisecond late,
+// and wakes threads several times as often.
 type Alarm struct {
 	file *os.File
 	raw  syscall.RawConn
-	end  time.Time          // of the current sleep
-	over func(uintptr) bool // isOver, allocated once
+	end  time.Time          // when the current sleep ends
+	over func(uintptr) bool // the method isOver, kept here so that a sleep allocates nothing
 
 	mu       sync.Mutex // guards all following fields
 	sleeping bool
@@ -34,13 +34,14 @@ func NewAlarm() (*Alarm, error) {
 	return a, nil
 }
 
-// SleepUntil returns at a time, or earlier after Wake or Close.
+// SleepUntil returns at end, or earlier after Wake or Close.
 func (a *Alarm) SleepUntil(end time.Time) {
 	a.end = end
 	_ = a.raw.Read(a.over) // waits for the descriptor whenever the function returns false
 }
 
-// isOver sets the timer unless the sleep is over. Nothing is read, because setting the timer also resets it.
+// isOver reports whether the sleep is over, and otherwise sets the timer. It never reads the descriptor, because setting the
+// timer also clears an earlier expiry.
 func (a *Alarm) isOver(fd uintptr) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

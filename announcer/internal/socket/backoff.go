@@ -30,11 +30,12 @@ func (b *Backoff) After(err error, now time.Time) (time.Duration, error) {
 		errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO), errors.Is(err, unix.EBADF):
 		return 0, err
 	case errors.Is(err, unix.ENETDOWN):
-		// The kernel reports it once each time the link goes down. The socket is then
-		// silent until the link is up again, so this is an event and not a failure.
+		// The kernel reports ENETDOWN once each time the link goes down. The socket is then silent until the link is up again,
+		// so this is an event and not a failure.
 		return minPause, nil
 	}
-	// A read that blocked for longer than the longest pause did work.
+	// A failure long after the last one begins a new series. The time between them exceeds any pause, so reading worked
+	// meanwhile.
 	if now.Sub(b.last) > 2*maxPause {
 		b.first, b.pause = now, minPause/2
 	}

@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Counter counts the packets that arrive for an interface's own MAC. The statistics of the interface cannot replace it:
-// they include broadcasts, and some drivers update them only once a second. It is a tap, so it costs every packet some time.
+// A Counter counts the packets that arrive for an interface's own MAC. The statistics of the interface cannot replace it: they
+// include broadcasts, and some drivers update them only once a second. A Counter is a socket for all protocols, so it slows
+// every packet of the interface while it is open.
 type Counter struct{ fd int }
 
 // OpenCounter begins to count on an interface in the network namespace of the calling thread.
@@ -18,7 +19,8 @@ func OpenCounter(ifindex int) (*Counter, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
 	}
-	// Both only save time. Nothing is read: once the buffer is full, the kernel counts packets without copying them.
+	// Both options only save time, so their errors are ignored. The socket is never read: once the buffer is full, the kernel
+	// counts packets without copying them.
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 0)
 	_ = unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1)
 	err = attach(fd, []bpf.Instruction{
@@ -42,7 +44,7 @@ func (c *Counter) Take() int {
 	if err != nil {
 		return 0
 	}
-	return int(stats.Packets) // includes those that the buffer had no room for
+	return int(stats.Packets) // includes the packets that the buffer had no room for
 }
 
 // Close ends the counting. Call it once. It waits for a grace period of RCU, which can take tens of milliseconds.

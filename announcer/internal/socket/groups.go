@@ -16,7 +16,7 @@ type Groups struct {
 	ifindex int
 
 	mu      sync.Mutex // guards all following fields
-	fd      int        // of a socket that receives nothing itself; -1: closed
+	fd      int        // a socket that only holds the memberships; -1 after Close
 	members map[netip.Addr]int
 }
 
@@ -52,7 +52,7 @@ func (g *Groups) Leave(group netip.Addr) error {
 	delete(g.members, group)
 	err := g.set(unix.IPV6_LEAVE_GROUP, group)
 	if errors.Is(err, unix.EADDRNOTAVAIL) {
-		return nil // it could not be joined, or the interface is gone
+		return nil // the group could not be joined, or the interface is gone
 	}
 	return err
 }

@@ -34,7 +34,8 @@ const (
 	// still exists.
 	goneInterval = 200 * time.Millisecond
 
-	// urgent is TC_PRIO_INTERACTIVE. It has the same band as TC_PRIO_CONTROL, and needs no capability.
+	// urgent is the priority of pings in the interface's queue, TC_PRIO_INTERACTIVE. It has the same band as TC_PRIO_CONTROL,
+	// and needs no capability.
 	urgent = 6
 )
 
@@ -56,14 +57,14 @@ type Packet struct {
 	raw     syscall.RawConn
 	ifindex int
 	traffic frame.Traffic
-	isTap   bool        // it is bound to all protocols
+	isTap   bool        // the socket is bound to all protocols; see bindTo
 	busy    atomic.Bool // a frame is being read, or the last one is not processed yet
 
-	inUse  sync.RWMutex // keeps fd open, and closed false
+	inUse  sync.RWMutex // while it is read-locked, fd stays open and closed does not change
 	fd     int
 	closed atomic.Bool
 
-	sending  sync.Mutex // guards the following field, until a frame is sent with it
+	sending  sync.Mutex // guards priority, and stays locked until the frame with that priority is sent
 	priority int
 
 	// The reader goroutine owns all following fields.
@@ -78,7 +79,7 @@ func Open(ifi *net.Interface, t frame.Traffic) (*Packet, error) {
 
 // OpenPolled opens a socket whose frames wake no thread. Read it with Poll, and never with Receive.
 func OpenPolled(ifi *net.Interface, t frame.Traffic) (*Packet, error) {
-	return open(ifi, t, 0) // the runtime watches only a descriptor that does not block
+	return open(ifi, t, 0) // without SOCK_NONBLOCK, the runtime's poller does not watch the descriptor
 }
 
 func open(ifi *net.Interface, t frame.Traffic, flags int) (*Packet, error) {
@@ -142,7 +143,7 @@ func (s *Packet) Receive(b []byte) (Inbound, error) {
 // recvmsg blocks until the next frame or the read deadline.
 func (s *Packet) recvmsg(b []byte) (in Inbound, err error) {
 	waitErr := s.raw.Read(func(fd uintptr) bool {
-		s.busy.Store(true) // before the frame leaves the socket, see Idle
+		s.busy.Store(true) // set before the frame leaves the socket, or Idle could overlook the frame
 		in, err = s.receiveNow(int(fd), b)
 		s.busy.Store(err != unix.EAGAIN)
 		return err != unix.EAGAIN
@@ -154,7 +155,7 @@ func (s *Packet) recvmsg(b []byte) (in Inbound, err error) {
 func (s *Packet) Poll(b []byte) (in Inbound, ok bool) {
 	err := s.control(func(fd int) (err error) {
 		in, err = s.receiveNow(fd, b)
-		if err == unix.ENETDOWN { // reported once, also in front of waiting frames
+		if err == unix.ENETDOWN { // the kernel reports this error once, even if frames wait behind it
 			in, err = s.receiveNow(fd, b)
 		}
 		return err
@@ -177,14 +178,14 @@ func (s *Packet) receiveNow(fd int, b []byte) (Inbound, error) {
 	return Inbound{
 		From: slices.Clone(from.Addr[:min(int(from.Halen), len(from.Addr))]), Payload: b[:n],
 		Received: receiveTime(s.oob[:msg.Controllen], time.Now()),
-		// Such a frame arrives in promiscuous mode, or has a VLAN tag that no interface here has. The ARP of the kernel
-		// ignores it too.
+		// A frame for another host arrives in promiscuous mode, or has a VLAN tag that no interface here has. The ARP of the
+		// kernel ignores it too.
 		Elsewhere: from.Pkttype == unix.PACKET_OTHERHOST,
 	}, nil
 }
 
-// Idle reports whether the caller of Receive has processed all frames, and waits for the next. A frame
-// moves from the socket to that caller, so Idle checks them in this order.
+// Idle reports whether the caller of Receive has processed all frames, and waits for the next. Idle checks the socket first
+// and the caller second, so it cannot miss a frame that moves from the socket to the caller meanwhile.
 func (s *Packet) Idle() bool {
 	waiting := 1
 	err := s.control(func(fd int) (err error) {
@@ -257,8 +258,9 @@ func running(fd, ifindex int) error {
 	return nil
 }
 
-// control calls f with the file descriptor, which stays open during the call. The error is ErrClosed if the socket is
-// closed. Unlike [syscall.RawConn], it moves nothing to the heap, which costs an idle process as much as the system call.
+// control calls f with the file descriptor, which stays open during the call. The error is ErrClosed if the socket is closed.
+// Unlike [syscall.RawConn], control moves nothing to the heap. In an idle process, that allocation costs as much as the system
+// call.
 func (s *Packet) control(f func(fd int) error) error {
 	s.inUse.RLock()
 	defer s.inUse.RUnlock()

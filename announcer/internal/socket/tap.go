@@ -11,9 +11,9 @@ import (
 
 // bindTo makes a socket receive t, and reports whether it is a tap.
 //
-// A socket that is bound to IPv4 or IPv6 makes the kernel clone every such packet. A tap, which is bound to all
-// protocols, filters packets before the IP stack gets them, at a third of the cost. So a tap is used if it can ignore
-// the packets that the host sends (Linux 4.20). It also sees packets that an ingress filter drops.
+// A socket that is bound to IPv4 or IPv6 makes the kernel clone every such packet. A tap, which is bound to all protocols,
+// filters packets before the IP stack gets them, at a third of the cost. So a tap is used if it can ignore the packets that
+// the host sends (Linux 4.20). A tap also sees packets that an ingress filter drops.
 func bindTo(fd, ifindex int, t frame.Traffic) (isTap bool, err error) {
 	if t.Filter == nil {
 		return false, bind(fd, ifindex, t.EtherType)
@@ -40,13 +40,13 @@ func (s *Packet) ReceiveFor(other *Packet) error {
 	if err := s.control(func(fd int) error { return attachFilter(fd, s.traffic, other.traffic) }); err != nil {
 		return err
 	}
-	// A socket cannot be unbound, but no frame has this protocol.
+	// A socket cannot be unbound, so bind the other socket to a protocol that no frame has.
 	return other.control(func(fd int) error { return bind(fd, other.ifindex, unix.ETH_P_LOOP) })
 }
 
 // attachFilter sets the filter of a socket that may get the frames of all protocols and all VLANs.
 func attachFilter(fd int, wanted ...frame.Traffic) error {
-	const vlanID = 0xfff // a tag without one only carries a priority
+	const vlanID = 0xfff // the mask of the VLAN ID; a tag with the ID 0 only carries a priority
 	drop := bpf.RetConstant{Val: 0}
 	program := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent},
@@ -58,14 +58,13 @@ func attachFilter(fd int, wanted ...frame.Traffic) error {
 	}
 	for _, t := range wanted {
 		program = append(program, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: uint32(t.EtherType), SkipTrue: uint8(len(t.Filter))})
-		for _, i := range t.Filter { // which ends with a return
+		for _, i := range t.Filter { // each filter ends with a return, so no packet runs on into the next filter
 			program = append(program, i)
 		}
 	}
 	return attach(fd, append(program, drop))
 }
 
-// attach sets the filter of a socket.
 func attach(fd int, program []bpf.Instruction) error {
 	raw, err := bpf.Assemble(program)
 	if err != nil {

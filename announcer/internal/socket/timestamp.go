@@ -38,7 +38,7 @@ func receiveTime(oob []byte, now time.Time) time.Time {
 	return now
 }
 
-// parseTimestamp decodes a control message if it is the timestamp of either option.
+// parseTimestamp decodes a control message if it is a timestamp of SO_TIMESTAMPNS_NEW or SO_TIMESTAMPNS_OLD.
 func parseTimestamp(h unix.Cmsghdr, data []byte) (time.Time, bool) {
 	if h.Level != unix.SOL_SOCKET || (h.Type != unix.SO_TIMESTAMPNS_NEW && h.Type != unix.SO_TIMESTAMPNS_OLD) {
 		return time.Time{}, false
