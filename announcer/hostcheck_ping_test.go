@@ -266,7 +266,7 @@ func TestNextFollowUp(t *testing.T) {
 		"in vain":               {found{Intervals: 10, Missed: 5}, hostSilence{wasted: maxWasted, asked: lately}, known, noFollowUp},
 		"in vain, rested":       {found{Intervals: 10, Missed: 5}, hostSilence{wasted: maxWasted, asked: before}, known, byARP},
 		"drops pings":           {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, hostFacts{State: unheard, drops: true}, byARP},
-		"doubted":               {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, hostFacts{State: heard, doubted: true}, byARP},
+		"outlived pings":        {found{Intervals: 2, Missed: 1}, hostSilence{asked: lately}, hostFacts{State: heard, outlivedPings: true}, byARP},
 		"never heard":           {found{Intervals: 7, Missed: 5}, hostSilence{asked: lately}, hostFacts{State: unheard}, noFollowUp},
 		"never heard, rested":   {found{Intervals: 7, Missed: 5}, hostSilence{asked: before}, hostFacts{State: unheard}, hostByARP},
 		"dead":                  {found{Intervals: 10, Missed: 8, Died: before}, hostSilence{asked: before}, known, noFollowUp},
