@@ -13,34 +13,33 @@ import (
 
 // Address is an address that [Host.Bind] has bound.
 type Address struct {
-	// These do not change once Bind has returned.
+	// The fields of this group do not change once Bind has returned.
 	host   *Host
 	index  int // of the interface
 	prefix netip.Prefix
 	// noRoute sets IFA_F_NOPREFIXROUTE, because the subnet's route belongs to one of the host's own
 	// addresses.
 	noRoute  bool
-	removals *removals // of its subnet
+	removals *removals // counts the Host's removals of addresses in the same subnet
 
 	refreshing sync.Mutex // held during Refresh and Extend, so that the address is in one batch at a time
 
 	mu      sync.Mutex // guards all following fields; held during each netlink request
 	unbound bool
-	counted bool    // in Host.bound
-	adding  request // the last RTM_NEWADDR, cached
-	seconds uint32  // the lifetime in adding; 0 before the first request
-	// removalsEnded is the value of removals.ended before the last Bind or Refresh.
+	counted bool    // the address is included in the count Host.bound
+	adding  request // the last RTM_NEWADDR request, which is reused while the lifetime is the same
+	seconds uint32  // the lifetime that the cached request sets; 0 before the first request
+	// removalsEnded is the value of removals.ended before the last Bind or Refresh. If more removals than that have begun by
+	// the next Refresh, one of them may have taken this address with it.
 	removalsEnded uint64
 	removedByUs   bool
 }
 
-// Refresh extends the lifetime to end this long after now, in whole seconds rounded
-// down. It reports restored if the address was missing, because it was removed or
-// had expired, and is bound again. The error is ErrLifetime if the lifetime is out
-// of range, and nothing has changed; ErrUnbound after Unbind; ErrNoInterface if the
-// interface is gone.
+// Refresh makes the address expire after lifetime, counted from now and rounded down to whole seconds. It reports restored if
+// the address had been removed or had expired, and Refresh has bound it again. The error is ErrLifetime if the lifetime is out
+// of range, and nothing has changed; ErrUnbound after Unbind; ErrNoInterface if the interface is gone.
 //
-// Beside other addresses, Refresh waits a millisecond so that concurrent calls share one write.
+// If the Host has bound other addresses too, Refresh waits a millisecond so that concurrent calls share one write.
 //
 // Refresh does not check whose address it extends. If another program has bound the
 // same address without a lifetime, Refresh gives it our tag and a lifetime. Watch
@@ -49,16 +48,17 @@ func (a *Address) Refresh(lifetime time.Duration) (restored bool, err error) {
 	return a.renew(lifetime, &a.host.refreshes, refreshAll)
 }
 
-// Extend is Refresh for an address that must not be added: if it is missing, Extend
-// reports false and changes nothing. The kernel has no request that only extends, so
-// Extend dumps first. It does add an address that is removed between the dump and the write.
+// Extend is Refresh for an address that must not be added: if the address is missing, Extend reports false and changes nothing.
+// The kernel has no request that only extends, so Extend first lists the host's addresses. If the address is removed between
+// that list and the write, Extend does add it again.
 func (a *Address) Extend(lifetime time.Duration) (extended bool, err error) {
 	missing, err := a.renew(lifetime, &a.host.extensions, extendAll)
 	return !missing && err == nil, err
 }
 
-// renew sets the lifetime in a batch of b. A batch locks mu of all its addresses. That cannot deadlock, because
-// refreshing keeps an address in one batch at a time, and every other caller locks only one mu.
+// renew adds a change of the lifetime to the next batch of b, and waits until run has processed that batch. A batch locks the
+// mutex mu of all its addresses. This cannot deadlock, because the mutex refreshing keeps an address in one batch at a time,
+// and every other caller locks the mu of only one address.
 func (a *Address) renew(lifetime time.Duration, b *batcher[*refresh], run func([]*refresh)) (missing bool, err error) {
 	seconds, err := inSeconds(lifetime)
 	if err != nil {
@@ -79,9 +79,9 @@ func (a *Address) RemovedByUs() bool {
 	return a.removedByUs
 }
 
-// Taken checks whether another program of this host has bound the address. It
-// returns a *ForeignError if so, nil if not, and another error if the dump
-// fails. An address of ours always has a lifetime, so a permanent one is foreign.
+// Taken checks whether another program of this host has bound the address. It returns a *ForeignError if so, nil if not, and
+// another error if the host's addresses cannot be listed. This package always binds with a lifetime, so a permanent address is
+// another program's.
 func (a *Address) Taken() error {
 	found, err := a.host.bindingsOf(a.prefix.Addr())
 	if err != nil {
@@ -126,7 +126,8 @@ func (a *Address) request(seconds uint32, flags int) request {
 	if seconds != a.seconds {
 		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tagAttr, seconds, flags)
 		if a.noRoute {
-			// This attribute replaces the flags of the header, which has no room for the second one.
+			// The header has no room for IFA_F_NOPREFIXROUTE. This attribute replaces all flags of the header, so it repeats
+			// IFA_F_NODAD.
 			a.adding.add(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // without its flags.
 const attrTypeMask = 0x3fff
 
-// eachAttr calls f for each netlink attribute in b. The type has no flags.
+// eachAttr calls f for each netlink attribute in b. It passes the attribute's type without the flag bits.
 func eachAttr(b []byte, f func(typ uint16, value []byte)) error {
 	for len(b) >= unix.SizeofRtAttr {
 		size := int(binary.NativeEndian.Uint16(b))

@@ -24,9 +24,8 @@ type batch[T any] struct {
 	done  chan struct{} // closed when all calls have run
 }
 
-// do adds call to the next batch, and returns when that batch has run. The first caller calls
-// gather, unless it is nil, to wait for more calls. It then passes them to run in chunks of
-// batchSize.
+// do adds call to the next batch, and returns when that batch has run. The first caller of a batch calls gather, unless gather
+// is nil, to wait for more calls. That caller then passes the batch's calls to run, in chunks of batchSize.
 func (b *batcher[T]) do(call T, gather func(), run func([]T)) {
 	b.mu.Lock()
 	current := b.next

@@ -6,10 +6,11 @@ import (
 	"slices"
 )
 
-// changedBonds returns the indexes of the bonds whose ports have changed with a report of a link.
+// changedBonds compares the previous state of a link, last, with its new state l. It returns the indexes of the bonds whose
+// ports have changed as a result.
 //
-// A port's carrier changes first, and the bond acts on that up to miimon later. Each step counts, because an
-// announcement before the last one may leave through the port that has failed.
+// A port's carrier changes first, and the bond reacts up to its polling interval (miimon) later. Each of these steps counts as
+// a change, because an announcement that is sent before the last step may leave through the port that has failed.
 func changedBonds(last, l link, removed bool) (bonds []int) {
 	if last.bondState.active != l.bondState.active {
 		bonds = append(bonds, l.index)
@@ -26,8 +27,8 @@ func changedBonds(last, l link, removed bool) (bonds []int) {
 	return bonds
 }
 
-// carriedBy returns the indexes of the links whose frames may leave through one of these bonds: the bonds, and all
-// VLANs, bridges and the like above them.
+// carriedBy returns the indexes of the links whose frames may leave through one of the given bonds: the bonds themselves, and
+// all VLANs, bridges and the like above them.
 func carriedBy(links map[int]link, bonds []int) []int {
 	carried := map[int]bool{}
 	for todo := slices.Clone(bonds); len(todo) > 0; todo = todo[1:] {

@@ -6,22 +6,22 @@ import (
 	"github.com/mdlayher/socket"
 )
 
-// cacheThreshold is the number of addresses above which a dump costs more than a bind.
+// cacheThreshold is the number of addresses from which Bind uses the cache. With so many, listing them costs more than a bind.
 const cacheThreshold = 100
 
-// addressCache holds the result of the last address dump. The kernel cannot look up a single IPv4
-// address, and a dump of thousands before each Bind would take most of the time of a move. Any event
-// invalidates the cache. Adding an address with our tag causes no event.
+// addressCache remembers which addresses the host had at the last dump. The kernel cannot look up a single IPv4 address, and a
+// dump of thousands before each Bind would take most of the time of a move. Any event of the kernel invalidates the cache. Our
+// own binds do not, because the socket filter drops their events.
 //
 // In the benchmark with 5,000 addresses, the cache about halves the time of a planned stop and of a power loss.
 //
 // The goroutine that binds a batch owns the cache.
 type addressCache struct {
-	events *socket.Conn        // only polled, never parsed
+	events *socket.Conn        // a queued event invalidates the cache; its content is never parsed
 	has    map[netip.Addr]bool // may include removed addresses; nil before the first dump
 }
 
-// hasNone reports whether the host certainly has none of these addresses.
+// hasNone reports whether the cache proves that the host has none of the addresses to bind. If not, the caller needs a dump.
 func (c *addressCache) hasNone(all []*bind) bool {
 	for _, b := range all {
 		if c.has[b.address.prefix.Addr()] {
@@ -31,7 +31,7 @@ func (c *addressCache) hasNone(all []*bind) bool {
 	return len(c.has) >= cacheThreshold && c.fresh()
 }
 
-// fresh reports whether no event has arrived since the dump.
+// fresh reports whether the cache is still valid, because the kernel has sent no event since the last dump.
 func (c *addressCache) fresh() bool {
 	some, err := queued(c.events)
 	return err == nil && !some

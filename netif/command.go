@@ -16,7 +16,7 @@ import (
 // lacks.
 const nlmsgerrAttrMsg = 1
 
-// errNoAcknowledgement means that the kernel's reply is of another type.
+// errNoAcknowledgement means that the kernel has replied with a message other than an acknowledgement.
 var errNoAcknowledgement = errors.New("not an acknowledgement of netlink")
 
 // errNoReply means that the outcome of a request is unknown.
@@ -28,13 +28,13 @@ var errNoReply = errors.New("no answer of the kernel")
 type commands struct {
 	conn *socket.Conn
 
-	mu     sync.Mutex // guards the following; held from a request to its acknowledgement
+	mu     sync.Mutex // guards the fields below; held from a request to its acknowledgement
 	seq    uint32     // of the last request
 	out    []byte     // the send buffer, reused
-	buffer [4096]byte // an acknowledgement repeats the request, which has some hundred bytes
+	buffer [4096]byte // the receive buffer; an acknowledgement repeats the request, of some hundred bytes
 }
 
-// openCommands opens the network namespace of the calling thread.
+// openCommands opens a netlink socket in the network namespace of the calling thread.
 func openCommands(log hclog.Logger) (*commands, error) {
 	conn, err := socket.Socket(unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE, "rtnetlink", nil)
 	if err != nil {
@@ -44,7 +44,7 @@ func openCommands(log hclog.Logger) (*commands, error) {
 		return nil, errors.Join(err, conn.Close())
 	}
 	// With extended acknowledgements the kernel adds a sentence to an error number.
-	// Linux before 4.12 has none, which is no reason to fail.
+	// Linux before 4.12 lacks them, and the error number alone will do.
 	if err := conn.SetsockoptInt(unix.SOL_NETLINK, unix.NETLINK_EXT_ACK, 1); err != nil {
 		log.Debug("could not enable extended netlink errors", "error", err)
 	}
@@ -61,7 +61,7 @@ func (c *commands) execute(requests ...request) []error {
 	for i, r := range requests {
 		c.seq++
 		if i == len(requests)-1 {
-			r.flags |= unix.NLM_F_ACK // the others are only answered if they fail
+			r.flags |= unix.NLM_F_ACK // the kernel answers the earlier requests only if they fail
 		}
 		c.out = r.appendTo(c.out, c.seq)
 	}
@@ -103,8 +103,8 @@ func queued(s syscall.Conn) (bool, error) {
 	return ready > 0, errors.Join(err, pollErr)
 }
 
-// drain discards what a netlink socket has queued. After an overrun the kernel queues nothing more
-// until the queue is empty: a request would wait for its answer for ever.
+// drain discards what a netlink socket has queued. After an overrun the kernel queues nothing more until the queue is empty, so
+// without draining the next request would wait for its answer for ever.
 func drain(s syscall.Conn, buf []byte) error {
 	conn, err := s.SyscallConn()
 	if err != nil {
@@ -128,9 +128,8 @@ func failAll(errs []error, err error) []error {
 	return errs
 }
 
-// parseAck reads an acknowledgement (struct nlmsgerr of linux/netlink.h): the request's
-// sequence number and its result. The result is a unix.Errno, wrapped if
-// the kernel explains it.
+// parseAck reads an acknowledgement (struct nlmsgerr of linux/netlink.h), and returns the request's sequence number and result.
+// The result of a failed request is a unix.Errno, which is wrapped with the kernel's explanation if there is one.
 func parseAck(b []byte) (seq uint32, result, err error) {
 	const errnoAt, requestAt = unix.SizeofNlMsghdr, unix.SizeofNlMsghdr + 4
 	if len(b) < requestAt+unix.SizeofNlMsghdr || binary.NativeEndian.Uint16(b[4:]) != unix.NLMSG_ERROR {
@@ -143,7 +142,7 @@ func parseAck(b []byte) (seq uint32, result, err error) {
 	}
 	result = unix.Errno(errno)
 	if result == unix.EEXIST {
-		return seq, result, nil // the answer to every refresh, which needs no explanation
+		return seq, result, nil // every refresh of a bound address gets EEXIST, so skip the explanation
 	}
 	request := int(binary.NativeEndian.Uint32(b[requestAt:]))
 	if flags&unix.NLM_F_ACK_TLVS == 0 || request < 0 || requestAt+align(request) > len(b) {

@@ -24,7 +24,7 @@
 //
 // These files help to bind an address:
 //
-//   - prefix.go chooses the prefix length, and cache.go saves the dump that precedes a bind.
+//   - prefix.go chooses the prefix length, and cache.go saves most binds from listing all addresses.
 //   - batch.go combines concurrent calls, and refresh.go runs a batch of refreshes.
 //   - removals.go counts our own removals, which can take other addresses of the subnet with them.
 //   - request.go encodes the requests, and command.go sends them.
@@ -37,19 +37,21 @@
 //
 // # Binding
 //
+// A dump is a netlink request that lists one of the kernel's tables, such as all addresses of the host.
+//
 // An IPv6 address is bound without duplicate address detection, so that it answers at
 // once, and with a preferred lifetime of 0, so that the host never uses it as a source.
 // [BoundAs] says which prefix length it gets.
 //
 // An IPv6 link-local address belongs to one link, so an [Address] ignores the same address on
-// other interfaces. [Host.Bound], [Host.Foreign] and [Host.Clear] do so for an address whose
-// zone names an interface, such as fe80::1%eth0.
+// other interfaces. [Host.Bound], [Host.Foreign] and [Host.Clear] ignore other interfaces
+// too if the address has a zone, such as fe80::1%eth0.
 //
 // Binds and refreshes that arrive together go to the kernel in one write of up to 64
 // requests, and an Unbind waits for one such write at most. Before a batch is bound, one
 // dump checks that no other program has the addresses. A host with a hundred addresses or
 // more repeats that dump only after the kernel has reported a change. [Address.Extend] needs
-// a dump before each of its writes, and an Unbind waits for that too.
+// a dump before each of its writes, and an Unbind waits for that dump too.
 //
 // # Events
 //
@@ -67,6 +69,6 @@
 //     at a time, and the other callers wait for its answer. No method takes a context:
 //     none blocks longer than a few netlink requests, which the kernel answers at once.
 //   - An [Address] orders its own calls: Unbind waits for a Refresh or Extend that is running,
-//     and no later one binds the address again.
+//     and no later call binds the address again.
 //   - [Host.Watch] runs in the goroutine of its caller, and never closes the caller's channel.
 package netif

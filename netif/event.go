@@ -17,8 +17,8 @@ type AddressRemoved struct {
 	Addr  netip.Addr
 }
 
-// AddressForeign reports that another program has bound an address without a
-// lifetime, or has removed the lifetime of one of ours.
+// AddressForeign reports that another program has bound an address without a lifetime, or has removed the lifetime of an
+// address that this package bound.
 type AddressForeign struct {
 	Index int // of the interface
 	Addr  netip.Addr
@@ -31,8 +31,8 @@ type LinkChanged struct {
 	Up           bool // set up, and with a carrier
 	HardwareAddr net.HardwareAddr
 	Removed      bool // the link does not exist any more
-	// PortChanges grows whenever the ports of a bond change: one joins, leaves, fails, returns or becomes the active
-	// one. The link is that bond, or a VLAN, a bridge or the like above it.
+	// PortChanges grows whenever a port of a bond joins, leaves, fails, returns or becomes the active port. It grows for the
+	// bond itself, and for each VLAN, bridge or the like above the bond.
 	PortChanges int
 }
 
@@ -40,7 +40,7 @@ type LinkChanged struct {
 // address of the host's own or a default route has changed. One event stands for all
 // changes that the kernel has reported by then.
 type IdentityChanged struct {
-	Index int // of the only interface concerned; 0: any
+	Index int // of the interface whose identity may have changed, or 0 if any may have
 }
 
 // Resync reports that events may have been lost. A LinkChanged follows for each link

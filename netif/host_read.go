@@ -42,8 +42,8 @@ func (h *Host) Interfaces() (*Interfaces, error) {
 	return i, h.addRoutedSubnets(i, addresses)
 }
 
-// addRoutedSubnets adds the subnets that exist only as routes. A router may have a million routes, so it
-// lists them only for an Ethernet link whose addresses of a family have no subnet, and only once.
+// addRoutedSubnets adds to i the subnets that exist only as routes. A router may have a million routes, so the routes are
+// listed only for an Ethernet link whose addresses of one family have no subnet, and only once for each link and family.
 func (h *Host) addRoutedSubnets(i *Interfaces, addresses []address) error {
 	type key struct{ index, family int }
 	done := map[key]bool{}
@@ -75,8 +75,8 @@ func (h *Host) addRoutedSubnets(i *Interfaces, addresses []address) error {
 	return nil
 }
 
-// routedSubnets returns the subnets around a that the main table reaches directly through a's interface.
-// DHCPv6 gives a host a /128, and only a router advertisement adds its subnet, as a route (RFC 5942).
+// routedSubnets returns the subnets that contain the address a, and that the main table reaches without a gateway through a's
+// interface. DHCPv6 gives a host a /128, and only a router advertisement adds its subnet, as a route (RFC 5942).
 func (h *Host) routedSubnets(a address) (subnets []netip.Prefix, err error) {
 	own := a.prefix.Addr()
 	routes, err := h.routes(a.index, family(own), func(bits int) bool { return bits > 0 && bits < own.BitLen() })
@@ -91,7 +91,8 @@ func (h *Host) routedSubnets(a address) (subnets []netip.Prefix, err error) {
 
 const anyInterface = 0
 
-// routesOnce returns a function that lists the routes of a family, but for the default routes, and remembers them.
+// routesOnce returns a function that lists the routes of a family, except the default routes. The function asks the kernel only
+// at its first call.
 func (h *Host) routesOnce(family int) func() ([]route, error) {
 	return sync.OnceValues(func() ([]route, error) {
 		return h.routes(anyInterface, family, func(bits int) bool { return bits > 0 })
@@ -165,9 +166,8 @@ func (h *Host) Bound(addr netip.Addr) (ifindexes []int, err error) {
 	return ifindexes, err
 }
 
-// Foreign checks whether this host has addr without our tag, on any interface. It
-// returns a *ForeignError if so, nil if not, and another error if the dump
-// fails.
+// Foreign checks whether this host has addr without our tag, on any interface. It returns a *ForeignError if so, nil if not,
+// and another error if the host's addresses cannot be listed.
 func (h *Host) Foreign(addr netip.Addr) error {
 	found, err := h.bindingsOf(addr)
 	if err != nil {
@@ -186,23 +186,22 @@ func (h *Host) foreignAmong(found []address) error {
 	return nil
 }
 
-// foreign returns the *ForeignError for an address.
 func (h *Host) foreign(a address) error {
 	return &ForeignError{Addr: a.prefix.Addr(), Interface: h.nameOf(a.index)}
 }
 
-// bindingsOf returns the entries for addr, one for each interface and prefix length.
+// bindingsOf returns the kernel's entries for addr. There is one for each interface and prefix length with which addr is bound.
 func (h *Host) bindingsOf(addr netip.Addr) ([]address, error) {
 	found, err := h.dumpAddresses(family(addr), addr.AsSlice())
 	return slices.DeleteFunc(found, func(a address) bool { return !h.matches(a, addr) }), err
 }
 
-// matches reports whether a is addr, on the interface that addr's zone names, if it has one.
+// matches reports whether a is an entry for addr. If addr has a zone, the entry must be on the interface that the zone names.
 func (h *Host) matches(a address, addr netip.Addr) bool {
 	return a.prefix.Addr() == addr.WithZone("") && (addr.Zone() == "" || addr.Zone() == h.nameOf(a.index))
 }
 
-// nameOf returns the name of an interface, or its number if it has just gone.
+// nameOf returns the name of an interface for a message. If the interface has just gone, it returns the index as text.
 func (h *Host) nameOf(index int) string {
 	links, err := h.links()
 	if err != nil {
@@ -216,10 +215,9 @@ func (h *Host) nameOf(index int) string {
 	return "interface " + strconv.Itoa(index)
 }
 
-// Own reports whether mac belongs to this host: whether a link has it now, or has it
-// burnt in (of two cards in a bond, at least one shows the other's). The all-zero
-// address of loopback belongs to no host. Own lists the links without their
-// counters, about 5 µs per link.
+// Own reports whether mac belongs to this host: whether it is the current or the burnt-in address of a link. The burnt-in
+// address matters in a bond, where at least one of two cards shows the MAC of the other. The all-zero address of loopback
+// belongs to no host. Own lists the links without their counters, which takes about 5 µs per link.
 func (h *Host) Own(mac net.HardwareAddr) (bool, error) {
 	if !isHostMAC(mac) {
 		return false, nil
@@ -256,9 +254,9 @@ func (h *Host) Neighbor(ifindex int, addr netip.Addr) (net.HardwareAddr, error) 
 	return nil, nil
 }
 
-// Router reports whether this host forwards IPv6 packets that it receives on the interface
-// name, in the network namespace of the calling thread (ip-sysctl, forwarding). If the sysctl
-// cannot be read, such as for lack of descriptors, it repeats its last result, or returns false.
+// Router reports whether this host forwards IPv6 packets that it receives on the interface name, in the network namespace of
+// the calling thread (ip-sysctl, forwarding). If the sysctl cannot be read, such as for lack of file descriptors, Router
+// repeats its last result for the interface, or returns false if it has none.
 func (h *Host) Router(name string) bool {
 	value, err := os.ReadFile(filepath.Join("/proc/sys/net/ipv6/conf", name, "forwarding"))
 	if err != nil {
@@ -299,8 +297,8 @@ func (h *Host) links() ([]link, error) {
 // addresses lists the host's addresses.
 func (h *Host) addresses() ([]address, error) { return h.dumpAddresses(unix.AF_UNSPEC, nil) }
 
-// dumpAddresses lists the host's addresses. It parses only the messages that contain part,
-// which saves most of the work on a host with thousands of addresses.
+// dumpAddresses lists the host's addresses of a family. It skips the kernel's messages that do not contain the bytes part,
+// which saves most of the parsing on a host with thousands of addresses.
 func (h *Host) dumpAddresses(family int, part []byte) ([]address, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETADDR, unix.NLM_F_DUMP)
 	req.AddData(nl.NewIfAddrmsg(family))
@@ -326,12 +324,12 @@ func (h *Host) dumpAddresses(family int, part []byte) ([]address, error) {
 	return found, nil
 }
 
-// routes lists the routes of a family through an interface whose prefix length wanted accepts. Linux
-// before 4.20 lists those of other interfaces too.
+// routes lists the unicast routes of a family through an interface, and keeps a route if wanted accepts its prefix length.
+// Linux before 4.20 lists the routes of other interfaces too.
 func (h *Host) routes(ifindex, family int, wanted func(bits int) bool) ([]route, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	req.AddData(&nl.RtMsg{Family: uint8(family), Type: unix.RTN_UNICAST})
-	// Without strict checking the kernel ignores both conditions and lists all routes.
+	// Without strict checking (see open) the kernel ignores the type and the interface in the request, and lists all routes.
 	if ifindex != anyInterface {
 		req.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(ifindex))))
 	}
@@ -356,9 +354,9 @@ func (h *Host) routes(ifindex, family int, wanted func(bits int) bool) ([]route,
 	return routes, nil
 }
 
-// dumpAttempts limits how often a dump starts again because the kernel's table
-// changed while it was being read. While another program changes thousands of
-// addresses, ten attempts all fail in one of some hundred dumps. A hundred take half a second.
+// dumpAttempts limits how often a dump starts again because the kernel's table changed while it was being read. While another
+// program changes thousands of addresses, a limit of ten would fail one dump in some hundred. A hundred attempts take half a
+// second.
 const dumpAttempts = 100
 
 // dump executes a request that lists a table of the kernel. It starts again if the
@@ -380,6 +378,7 @@ func retryInterrupted(list func() ([][]byte, error)) (msgs [][]byte, err error) 
 // execute sends one request and returns the messages of type reply that answer it.
 func (h *Host) execute(req *nl.NetlinkRequest, reply uint16) (msgs [][]byte, err error) {
 	req.Sockets = h.requests
-	stack.Borrow(func() { msgs, err = req.Execute(unix.NETLINK_ROUTE, reply) }) // it needs 64 KiB
+	// The library receives into 64 KiB of stack, which the caller's goroutine should not have to grow.
+	stack.Borrow(func() { msgs, err = req.Execute(unix.NETLINK_ROUTE, reply) })
 	return msgs, err
 }

@@ -11,11 +11,10 @@ import (
 // Identity holds this host's MACs, addresses and gateways on one link. Its lists are sorted,
 // so the same state gives equal values.
 type Identity struct {
-	// MACs are the hardware addresses from which this host may send or answer there:
-	// the link's own first, then those of its lower links and of the members of a bond,
-	// with their burnt-in ones, and those of all other links that have an address of
-	// their own. Linux answers an ARP request on every link that receives it, not only
-	// on the one that has the address (ip-sysctl, arp_ignore).
+	// MACs are the hardware addresses from which this host may send or answer on the link. The link's own MAC comes first. The
+	// others are the current and burnt-in MACs of the links below it, of the members of a bond, and of all other links that
+	// have an IP address of their own. Those other links count because Linux answers an ARP request on every link that receives
+	// it, not only on the link that has the address (ip-sysctl, arp_ignore).
 	MACs []net.HardwareAddr
 	// Addrs are the addresses of the link that this package did not bind, not masked:
 	// first the primary ones of a subnet, then the secondary ones, then those without a
@@ -25,15 +24,13 @@ type Identity struct {
 	// LinkLocal is the IPv6 link-local address of the link. It is the zero Addr if there is
 	// none, or its duplicate address detection has not ended.
 	LinkLocal netip.Addr
-	// Gateway and Gateway6 are the next hops of the IPv4 and the IPv6 default route through
-	// this link. The main table comes before all others, and then the lowest metric wins. It
-	// is the zero Addr if there is none.
+	// Gateway and Gateway6 are the next hops of the IPv4 and the IPv6 default route through this link, or the zero Addr if
+	// there is no such route. Among several routes, the main table comes before all others, and then the lowest metric wins.
 	Gateway, Gateway6 netip.Addr
 }
 
-// Source returns the source address for a probe of addr. For IPv4 it is the host's address with
-// the longest subnet that contains addr, or else the first one. For IPv6 it is the link-local
-// address. It is the zero Addr if there is none.
+// Source returns the source address for a probe of addr, or the zero Addr if there is none. For IPv4 it is the host's address
+// with the longest subnet that contains addr, or else the first IPv4 address in Addrs. For IPv6 it is the link-local address.
 func (i Identity) Source(addr netip.Addr) netip.Addr {
 	if addr.Is6() {
 		return i.LinkLocal
@@ -62,7 +59,7 @@ func (i Identity) Equal(o Identity) bool {
 	return i.LinkLocal == o.LinkLocal && i.Gateway == o.Gateway && i.Gateway6 == o.Gateway6 && slices.Equal(i.Addrs, o.Addrs) && slices.EqualFunc(i.MACs, o.MACs, sameMAC)
 }
 
-// hardwareAddrs returns the MACs of the link l, its own first.
+// hardwareAddrs returns [Identity.MACs] for the link l. own are the host's own addresses on all links.
 func hardwareAddrs(links []link, own []address, l link) []net.HardwareAddr {
 	same := stackOf(links, l)
 	var rest []net.HardwareAddr
@@ -92,7 +89,7 @@ func stackOf(links []link, l link) map[int]bool {
 	in := make(map[int]bool)
 	for !in[l.index] {
 		in[l.index] = true
-		l = byIndex[l.lower] // the zero link ends the loop
+		l = byIndex[l.lower] // below the lowest link comes the zero link, which ends the loop
 	}
 	delete(in, 0)
 	for _, o := range links {
@@ -115,7 +112,7 @@ func IsVRRPMAC(mac net.HardwareAddr) bool {
 	return bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 1}) || bytes.HasPrefix(mac, []byte{0, 0, 0x5e, 0, 2})
 }
 
-// ownAddrs returns the own addresses of a link.
+// ownAddrs returns [Identity.Addrs] for a link. own are the host's own addresses on all links.
 func ownAddrs(own []address, ifindex int) []netip.Prefix {
 	own = slices.Clone(own)
 	own = slices.DeleteFunc(own, func(a address) bool {

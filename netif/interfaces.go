@@ -17,15 +17,16 @@ const containerHint = "; a container needs the network of its host"
 type Interfaces struct {
 	links     []link
 	addresses []address
-	subnets   []subnet                        // those of one link and family are adjacent
-	routes    map[int]func() ([]route, error) // by family; each lists them at its first call
+	subnets   []subnet                        // the subnets of one link and family are adjacent
+	routes    map[int]func() ([]route, error) // by address family; each function asks the kernel only at its first call
 }
 
 // subnet is a connected subnet and its link.
 type subnet struct {
 	netip.Prefix
-	link   *link
-	routed bool // it comes from a route, and yields to the same subnet of an address
+	link *link
+	// routed is set if the subnet is known only from a route. Such a subnet is left out if an address has the same subnet.
+	routed bool
 }
 
 func newInterfaces(links []link, addresses []address) *Interfaces {
@@ -88,18 +89,18 @@ func (i *Interfaces) findByName(name string) (*net.Interface, error) {
 	return nil, fmt.Errorf("%w: %q; existing interfaces: %s%s", ErrNoInterface, name, strings.Join(names, ", "), containerHint)
 }
 
-// Place is the interface of an address. The zero value means that it has none.
+// Place is the interface on which an address belongs. The zero value means that no interface is known.
 type Place struct {
 	Interface *net.Interface
-	Subnet    netip.Prefix // by which the interface was found; zero if it was named
+	Subnet    netip.Prefix // the subnet by which the interface was found; zero if it was found by its name
 }
 
-// Locate is [Interfaces.Find] for the agent, which follows an address's interface while the host changes. last is
-// the latest result without an error, or the zero Place.
+// Locate is [Interfaces.Find] for the agent, which follows an address's interface while the host changes. last is the latest
+// Place that Locate has returned for the address without an error, or the zero Place.
 //
-// With a name, the result is the interface that has the name now. Without one, the address follows its subnet to
-// another interface, such as a new bridge. While no single interface has the subnet, as during a reconfiguration, the
-// address stays where it was. It never falls back to another interface's wider subnet, which may be another segment.
+// With a name, the result is the interface that has the name now. Without a name, the address follows its subnet to another
+// interface, such as a new bridge. While no single interface has the subnet, as during a reconfiguration, the address stays
+// where it was. The address never falls back to another interface's wider subnet, which may be another segment.
 //
 // The error wraps ErrNoInterface or ErrAmbiguous. Its text names only the cause, so it is the same for all
 // addresses of an interface, whatever else changes on the host.
@@ -138,9 +139,9 @@ func (i *Interfaces) locateByName(name string, was *link) (Place, error) {
 	return Place{}, fmt.Errorf("%w: %q", ErrNoInterface, name)
 }
 
-// Choose decides among the interfaces for which [Interfaces.Find] or [Interfaces.Locate] has returned ErrAmbiguous. It takes the one
-// that has addr already, or else the one that the kernel prefers for the subnet. Without a route, the error wraps ErrAmbiguous.
-// The [Host] must still be open.
+// Choose decides among the interfaces for which [Interfaces.Find] or [Interfaces.Locate] has returned ErrAmbiguous. It takes
+// the interface that has addr already, or else the interface through which the kernel routes the subnet. If no route decides,
+// the error wraps ErrAmbiguous. Choose may list the routes, so the [Host] must still be open.
 func (i *Interfaces) Choose(addr netip.Addr) (Place, error) {
 	found := i.longestSubnets(addr)
 	if len(found) < 2 || perLink(addr) { // every link has fe80::/64, so the route says nothing of the right segment

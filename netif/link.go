@@ -17,21 +17,23 @@ type link struct {
 	flags     uint32 // IFF_*
 	mtu       int
 	mac       net.HardwareAddr // current hardware address
-	permanent net.HardwareAddr // burnt-in hardware address; a bond gives its members another mac
-	lower     int              // index of the link below a VLAN, a macvlan or the like; 0: none
-	master    int              // index of the bond, bridge or VRF that the link belongs to; 0: none
+	permanent net.HardwareAddr // burnt-in hardware address; it differs from mac if a bond has assigned its own
+	lower     int              // index of the link below a VLAN, a macvlan or the like, or 0
+	master    int              // index of the bond, bridge or VRF that the link belongs to, or 0
 	bonded    bool             // the master is a bond or a team
 	port      bool             // the master is a bridge, which receives all frames of the link
-	partial   bool             // the message does not describe the whole link
+	partial   bool             // the kernel's message does not describe the whole link, so Watch ignores it
 	bondState bondState
 
-	portChanges int // see [LinkChanged]; counted by Watch
+	portChanges int // the value of [LinkChanged.PortChanges], which Watch counts
 }
 
 // bondState is what a bond reports about its ports.
 type bondState struct {
-	active int    // of a bond: the index of its active port, or 0
-	port   string // of a port: the bond's attributes for it, such as its MII status and LACP state; only compared
+	active int // if the link is a bond, the index of its active port, or 0
+	// If the link is a port of a bond, port holds the bond's raw attributes for it, such as its MII status and LACP state. They
+	// are never parsed, only compared to notice a change.
+	port string
 }
 
 // up reports whether the link can carry frames. The kernel sets IFF_RUNNING if the
@@ -106,7 +108,7 @@ func (l *link) parseAttr(typ uint16, value []byte) {
 		l.port = info.master == "bridge" || info.master == "openvswitch"
 		l.bondState = info.bondState()
 	case unix.IFLA_WIRELESS:
-		// A wireless driver sends this to its own tools, without hardware addresses.
+		// A wireless driver sends messages with this attribute to its own tools. They lack the hardware addresses.
 		l.partial = true
 	}
 }
@@ -115,7 +117,7 @@ func (l *link) parseAttr(typ uint16, value []byte) {
 type lowerLink struct {
 	index     int
 	elsewhere bool   // the index refers to another namespace
-	kind      string // of the link above
+	kind      string // the kind of the link that has this parent, such as "vlan"
 }
 
 func (b *lowerLink) parseAttr(typ uint16, value []byte) {
@@ -129,7 +131,7 @@ func (b *lowerLink) parseAttr(typ uint16, value []byte) {
 	}
 }
 
-// sameWire returns the parent's index if both links are on one wire, and else 0. A veth
+// sameWire returns the parent's index if the link sends its frames through that parent, as a VLAN does, and else 0. A veth
 // names its peer in the same attribute, but the peer is another station.
 func (b lowerLink) sameWire() int {
 	kinds := []string{"vlan", "macvlan", "macvtap", "ipvlan", "ipvtap", "macsec"}
@@ -139,14 +141,14 @@ func (b lowerLink) sameWire() int {
 	return b.index
 }
 
-// linkInfo is the attribute IFLA_LINKINFO. What is missing or unreadable is empty.
+// linkInfo is the content of the attribute IFLA_LINKINFO. A field is empty if its attribute is missing or unreadable.
 type linkInfo struct {
-	kind, master     string // such as "vlan", and the kind of its master, such as "bond"
-	data, masterData []byte // the attributes that each kind defines
+	kind, master     string // the link's kind, such as "vlan", and the kind of its master, such as "bond"
+	data, masterData []byte // the attributes that the link's kind defines, and those that its master's kind defines
 }
 
 func parseLinkInfo(b []byte) (info linkInfo) {
-	// A damaged attribute only hides the ones after it.
+	// The error is ignored, because a damaged attribute only hides the attributes after it.
 	_ = eachAttr(b, func(typ uint16, value []byte) {
 		switch typ {
 		case unix.IFLA_INFO_KIND:
@@ -167,7 +169,7 @@ func (info linkInfo) bondState() (s bondState) {
 		s.port = string(info.masterData)
 	}
 	if info.kind == "bond" {
-		_ = eachAttr(info.data, func(typ uint16, value []byte) { // as in parseLinkInfo
+		_ = eachAttr(info.data, func(typ uint16, value []byte) { // a damaged attribute only hides the later ones
 			if typ == unix.IFLA_BOND_ACTIVE_SLAVE {
 				s.active = int(attrUint32(value))
 			}

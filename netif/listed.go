@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Listed is an address of the host.
+// Listed is an entry of the list that [Host.Addresses] returns.
 type Listed struct {
 	Addr netip.Addr
 	// Floating is set if a Host has bound the address.
@@ -20,7 +20,7 @@ type Listed struct {
 	Permanent bool
 	// Active is set if the interface is up, and is not the loopback interface.
 	Active bool
-	// Index is that of its interface.
+	// Index is the index of the interface that has the address.
 	Index int
 }
 
@@ -40,12 +40,12 @@ func Floating(addr netip.Addr) bool {
 type address struct {
 	index     int           // of the interface
 	prefix    netip.Prefix  // the local address, not masked
-	subnet    netip.Prefix  // masked; of a point-to-point address, the peer's subnet
-	tag       Tag           // 0: none
-	lifetime  time.Duration // what is left of it, at least
-	permanent bool          // it has no lifetime, so this package did not bind it
-	secondary bool          // IPv4: another address of its subnet is the primary one; IPv6: temporary (RFC 8981)
-	tentative bool          // IPv6: duplicate address detection has not ended, or has failed
+	subnet    netip.Prefix  // masked; for a point-to-point address it is the peer's subnet
+	tag       Tag           // 0 if the address has no tag
+	lifetime  time.Duration // how long the address stays at least
+	permanent bool          // the address has no lifetime, so this package did not bind it
+	secondary bool          // another IPv4 address of the subnet is primary, or the IPv6 address is temporary (RFC 8981)
+	tentative bool          // the duplicate address detection of an IPv6 address has not ended, or has failed
 }
 
 // parseAddress reads the payload of an RTM_NEWADDR or RTM_DELADDR message.
@@ -70,7 +70,8 @@ func parseAddress(m []byte) (address, error) {
 		case unix.IFA_CACHEINFO:
 			a.lifetime = leastLifetime(value)
 		case unix.IFA_RT_PRIORITY:
-			if a.tag == 0 && !a.permanent { // an IPv6 address keeps its metric when another program replaces it
+			// The metric of a permanent address is no tag: an IPv6 address keeps our metric when another program replaces it.
+			if a.tag == 0 && !a.permanent {
 				a.tag = tagOfMetric(value)
 			}
 		case ifaProto:
@@ -98,8 +99,8 @@ func parseAddress(m []byte) (address, error) {
 	return a, nil
 }
 
-// leastLifetime reads struct ifa_cacheinfo. The kernel subtracts the address's age in whole seconds from its valid
-// lifetime, so up to a second more has passed.
+// leastLifetime returns how long an address stays at least, from its struct ifa_cacheinfo. The kernel subtracts the address's
+// age in whole seconds from the valid lifetime, so the address may have up to a second less than the kernel reports.
 func leastLifetime(cacheInfo []byte) time.Duration {
 	if len(cacheInfo) < 8 {
 		return 0
@@ -117,11 +118,11 @@ func (a address) own() bool { return !a.floating() && !a.prefix.Addr().IsLinkLoc
 // visibleOn reports whether the host answers for the address on an interface.
 func (a address) visibleOn(ifindex int) bool { return a.index == ifindex || !perLink(a.prefix.Addr()) }
 
-// perLink reports whether addr is an IPv6 link-local address. The same one on two interfaces is two
+// perLink reports whether addr is an IPv6 link-local address. The same link-local address on two interfaces counts as two
 // addresses (RFC 4007, section 5), whereas Linux answers for any other address on all interfaces.
 func perLink(addr netip.Addr) bool { return addr.Is6() && addr.IsLinkLocalUnicast() }
 
-// The ranks of an address, best first.
+// The ranks order the host's own addresses in [Identity.Addrs], lowest first.
 const (
 	primary = iota
 	secondary

@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// BoundAs returns the prefix with which [Host.Bind] binds p to an interface that has these addresses of its own. An IPv6 address
-// in one of their subnets becomes a /128, unless it is link-local. It needs no route there, and its prefix length would do harm:
-// dnsmasq advertises a subnet with the lifetimes of an address that has it, and ours last for seconds.
+// BoundAs returns the prefix with which [Host.Bind] binds p to an interface whose own addresses are own. An IPv6 address in the
+// same subnet as one of them becomes a /128, unless it is link-local. Such an address needs no route, and its prefix length
+// would do harm: dnsmasq advertises a subnet with the lifetimes of an address in that subnet, and our lifetimes are only
+// seconds.
 func BoundAs(p netip.Prefix, own []netip.Prefix) netip.Prefix {
 	if sharesRoute(p, own) && !perLink(p.Addr()) {
 		return netip.PrefixFrom(p.Addr(), p.Addr().BitLen())
@@ -15,12 +16,13 @@ func BoundAs(p netip.Prefix, own []netip.Prefix) netip.Prefix {
 	return p
 }
 
-// addsRoute reports whether the kernel adds a subnet route that expires with the address. That
-// applies to IPv6 only: an IPv4 route stays as long as any address needs it.
+// addsRoute reports whether binding p makes the kernel add a subnet route that expires with the address. Only IPv6 routes
+// expire in this way. An IPv4 route stays as long as any address needs it.
 func addsRoute(p netip.Prefix) bool { return p.Addr().Is6() && !p.IsSingleIP() }
 
-// sharesRoute reports whether one of an interface's own addresses has the subnet of p. The two would share the route of the
-// subnet, and its lifetime: if the host's own address has one too, as with SLAAC, the kernel would remove the route when ours ends.
+// sharesRoute reports whether p would share its subnet's IPv6 route with one of the interface's own addresses. A shared route
+// has only one lifetime. If the host's own address has a lifetime too, as with SLAAC, the kernel would remove the route when
+// the floating address expires.
 func sharesRoute(p netip.Prefix, own []netip.Prefix) bool {
 	return addsRoute(p) && slices.ContainsFunc(own, func(o netip.Prefix) bool { return o.Masked() == p.Masked() })
 }

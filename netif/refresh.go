@@ -13,15 +13,15 @@ type refresh struct {
 	address *Address
 	seconds uint32
 
-	removalsEnded uint64 // of the subnet, before the request
+	removalsEnded uint64 // how many of our removals in the address's subnet had ended before this refresh was sent
 
-	// The results. Read them only after the batch has run.
+	// missing and err are the results. Read them only after the batch has run.
 	missing bool
 	err     error
 }
 
-// refreshAll refreshes distinct addresses of one Host with one write. It locks them, so no other
-// request for them runs meanwhile.
+// refreshAll refreshes distinct addresses of one Host with one write. It locks the addresses, so that no other request for them
+// runs meanwhile.
 func refreshAll(all []*refresh) {
 	requests, written := make([]request, 0, 2*len(all)), make([]*refresh, 0, len(all))
 	for _, r := range all {
@@ -32,8 +32,8 @@ func refreshAll(all []*refresh) {
 		if r.err != nil {
 			continue
 		}
-		// A replacing request does not tell whether there was an address to replace. An
-		// exclusive one does: it fails if there was, and leaves that address unchanged.
+		// Two requests are sent, because a replacing request does not tell whether the address was missing. The exclusive
+		// request before it does: it adds a missing address, and fails without a change if the address exists.
 		requests = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_EXCL), a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE))
 		r.removalsEnded = a.removals.ended.Load()
 		written = append(written, r)
@@ -44,7 +44,7 @@ func refreshAll(all []*refresh) {
 	errs := written[0].address.host.commands.execute(requests...)
 	for i, r := range written {
 		a, exclusive, replaced := r.address, errs[2*i], errs[2*i+1]
-		// One of our removals may have taken effect between the previous request and this one.
+		// A removal in the subnet that had not ended before the previous request may have taken this address with it.
 		a.removedByUs, a.removalsEnded = a.removals.begun.Load() > a.removalsEnded, r.removalsEnded
 		if errors.Is(exclusive, unix.EEXIST) {
 			r.err = bindError(a.index, a.prefix, replaced)
@@ -54,8 +54,8 @@ func refreshAll(all []*refresh) {
 	}
 }
 
-// extendAll is refreshAll for addresses that must not be added. They share one dump: the kernel cannot look up
-// a single address, and a dump for each of thousands would take longer than their lifetime.
+// extendAll is refreshAll for addresses that must not be added. They share one dump, because the kernel cannot look up a single
+// address, and a dump for each of thousands of addresses would take longer than their lifetime.
 func extendAll(all []*refresh) {
 	for _, r := range all {
 		r.address.mu.Lock()

@@ -8,12 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// request is a netlink message that changes an address. Its body is never changed, so each
-// refresh can reuse it.
+// request is a netlink message that adds or removes an address. Its body does not change once it is built, so each refresh can
+// reuse it.
 type request struct {
 	kind  uint16 // RTM_NEWADDR or RTM_DELADDR
 	flags int    // NLM_F_CREATE and the like
-	body  []byte // a multiple of netlink's alignment
+	body  []byte // its length is a multiple of netlink's alignment
 }
 
 // add appends a part to the body of a request that is being built.
@@ -25,7 +25,7 @@ func (r request) appendTo(b []byte, seq uint32) []byte {
 	b = binary.NativeEndian.AppendUint16(b, r.kind)
 	b = binary.NativeEndian.AppendUint16(b, uint16(r.flags|unix.NLM_F_REQUEST))
 	b = binary.NativeEndian.AppendUint32(b, seq)
-	b = binary.NativeEndian.AppendUint32(b, 0) // the kernel knows the sender
+	b = binary.NativeEndian.AppendUint32(b, 0) // the sender's port, which the kernel knows anyway
 	return append(b, r.body...)
 }
 
@@ -35,8 +35,8 @@ func newAddr(index int, p netip.Prefix, tag tagAttr, seconds uint32, flags int) 
 	req := request{kind: unix.RTM_NEWADDR, flags: flags}
 	msg := ifAddrmsg(index, p)
 
-	// IPv4 ignores the preferred lifetime when it selects a source address: a
-	// shorter one would only change the output of "ip address".
+	// IPv4 ignores the preferred lifetime when it selects a source address, so a shorter preferred lifetime would only change
+	// the output of "ip address".
 	preferred := seconds
 	if p.Addr().Is6() {
 		// A floating address must answer at once. Duplicate address detection (RFC

@@ -12,7 +12,7 @@ import (
 
 // route is one route, as the kernel lists it.
 type route struct {
-	bits   int        // prefix length of the destination; 0: a default route
+	bits   int        // prefix length of the destination, which is 0 for a default route
 	to     netip.Addr // the destination; zero for a default route
 	table  uint32     // RT_TABLE_*
 	metric uint32
@@ -22,7 +22,7 @@ type route struct {
 // hop is one next hop of a route.
 type hop struct {
 	index   int        // of the interface
-	gateway netip.Addr // zero: the destinations are on the link
+	gateway netip.Addr // the zero Addr if the destinations are on the link itself
 }
 
 // parseRoute reads the payload of an RTM_NEWROUTE or RTM_DELROUTE message.
@@ -83,8 +83,8 @@ func parseHops(b []byte) ([]hop, error) {
 	return hops, nil
 }
 
-// gateway returns the next hop of the best of these routes through an interface. It
-// returns the zero Addr if none has one.
+// gateway returns the gateway of the best route through an interface. Routes of the main table come first, and then the lowest
+// metric wins. It returns the zero Addr if no route through the interface has a gateway.
 func gateway(routes []route, ifindex int) netip.Addr {
 	routes = slices.Clone(routes)
 	slices.SortStableFunc(routes, func(a, b route) int {

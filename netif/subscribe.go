@@ -45,7 +45,7 @@ func attachFilter(c *socket.Conn, tag tagAttr) error {
 		bitsAt  = unix.SizeofNlMsghdr + 1                    // rtm_dst_len in struct rtmsg
 		flagsAt = unix.SizeofNlMsghdr + 2                    // ifa_flags in struct ifaddrmsg
 		attrsAt = unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg // after struct ifaddrmsg
-		all     = 1<<32 - 1                                  // of a message's bytes
+		all     = 1<<32 - 1                                  // as the filter's result, keeps all bytes of the message
 	)
 	var ours uint32
 	for _, b := range tag.value {
@@ -60,13 +60,13 @@ func attachFilter(c *socket.Conn, tag tagAttr) error {
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 10},
 		bpf.RetConstant{Val: 0},
 
-		// An address. Without a lifetime it is another program's: Linux 6.1 leaves our tag on an
-		// IPv4 address that is replaced.
+		// The message is about a new address. Keep it if the address has no lifetime, because then it is another program's,
+		// whatever its tag: Linux 6.1 leaves our tag on an IPv4 address that another program replaces.
 		bpf.LoadAbsolute{Off: flagsAt, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: unix.IFA_F_PERMANENT, SkipTrue: 7},
 		bpf.LoadConstant{Dst: bpf.RegX, Val: uint32(tag.typ)},
 		bpf.LoadConstant{Dst: bpf.RegA, Val: attrsAt},
-		bpf.LoadExtension{Num: bpf.ExtNetlinkAttr}, // 0: there is none
+		bpf.LoadExtension{Num: bpf.ExtNetlinkAttr}, // finds the tag's attribute, or gives 0 if the message has none
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 3},
 		bpf.TAX{},
 		bpf.LoadIndirect{Off: unix.SizeofRtAttr, Size: len(tag.value)},

@@ -11,7 +11,7 @@ import (
 // (linux/if_addr.h, IFAPROT_*), keepalived 18.
 type Tag uint8
 
-// A tag names the program that bound an address. Each program treats only its own as leftovers.
+// A tag names the program that bound an address. Each program treats only addresses with its own tag as leftovers.
 const (
 	AgentTag    Tag = 118 // 'v'
 	AnnounceTag Tag = 119
@@ -26,19 +26,20 @@ type tagAttr struct {
 	value []byte
 }
 
-// asProtocol is the attribute that is meant for tags.
+// asProtocol returns the tag as the address's protocol (IFA_PROTO), the attribute that Linux provides for this purpose.
 func (t Tag) asProtocol() tagAttr { return tagAttr{ifaProto, []byte{byte(t)}} }
 
-// asMetric is the substitute on Linux before 5.18, which drops an address's protocol. The metric applies only to the
-// route of the address's own prefix. It is about two billion, so that route displaces none of the host's.
+// asMetric returns the tag as the address's metric, for Linux before 5.18, which drops an address's protocol. The metric
+// applies only to the route of the address's own prefix. Its value is about two billion, so that route displaces none of the
+// host's routes.
 func (t Tag) asMetric() tagAttr {
 	return tagAttr{unix.IFA_RT_PRIORITY, bytes.Repeat([]byte{byte(t)}, 4)}
 }
 
-// attrOn returns the attribute for a release of Linux, such as "5.10.0-33-amd64".
+// attrOn returns the attribute that carries the tag on a release of Linux, such as "5.10.0-33-amd64".
 func (t Tag) attrOn(release string) tagAttr {
 	var major, minor int
-	_, _ = fmt.Sscanf(release, "%d.%d", &major, &minor) // if this fails, the metric works on every kernel
+	_, _ = fmt.Sscanf(release, "%d.%d", &major, &minor) // an unreadable release gets the metric, which works on every kernel
 	if major > 5 || major == 5 && minor >= 18 {
 		return t.asProtocol()
 	}

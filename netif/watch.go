@@ -30,7 +30,7 @@ type watcher struct {
 	known  map[int]link // each link as last reported, by interface index
 	loop   *liveness.Loop
 
-	identity changes // reported when no more events are queued
+	identity changes // changes of identities, which are reported when no more events are queued
 }
 
 func (w *watcher) run(ctx context.Context) error {
@@ -78,7 +78,8 @@ func (w *watcher) reportLinks(ctx context.Context) error {
 	return nil
 }
 
-// reportLink reports a link if it differs from its last report, and then the links for which it is a changed port.
+// reportLink reports a link if it differs from its last report. If the change concerns the ports of a bond, it then reports the
+// bond and the links above the bond.
 func (w *watcher) reportLink(ctx context.Context, l link, removed bool) error {
 	last, known := w.known[l.index]
 	w.noteLink(last, l, removed)
@@ -100,8 +101,8 @@ func (w *watcher) reportLink(ctx context.Context, l link, removed bool) error {
 	return w.reportPorts(ctx, changedBonds(last, l, removed))
 }
 
-// noteLink records a change of a link that may affect an identity. The kernel removes the
-// routes of a link that goes down without reporting them.
+// noteLink schedules an IdentityChanged if the change of a link from last to l may affect an identity. A link that goes down
+// counts too, because the kernel removes its routes without reporting them.
 func (w *watcher) noteLink(last, l link, removed bool) {
 	if removed || last.index != l.index || last.up() != l.up() ||
 		last.lower != l.lower || last.master != l.master || last.bonded != l.bonded ||
@@ -110,7 +111,7 @@ func (w *watcher) noteLink(last, l link, removed bool) {
 	}
 }
 
-// reportPorts reports each link that one of these bonds carries.
+// reportPorts counts a change of ports for each of the bonds and for each link above them, and sends a LinkChanged for each.
 func (w *watcher) reportPorts(ctx context.Context, bonds []int) error {
 	for _, index := range carriedBy(w.known, bonds) {
 		l := w.known[index]
@@ -123,7 +124,7 @@ func (w *watcher) reportPorts(ctx context.Context, bonds []int) error {
 	return nil
 }
 
-// linkChanged returns the report of a link. The receiver owns it.
+// linkChanged returns the event for a link. The event shares no memory with l, because its receiver will own it.
 func linkChanged(l link, removed bool) LinkChanged {
 	return LinkChanged{
 		Index:        l.index,
@@ -135,9 +136,8 @@ func linkChanged(l link, removed bool) LinkChanged {
 	}
 }
 
-// reportIdentity sends one event for all noted changes, unless more events are queued:
-// a change often comes as a burst, and each event makes the receiver list links,
-// addresses and routes anew.
+// reportIdentity sends one IdentityChanged for all noted changes. It puts that off while the kernel has more events queued,
+// because changes often come in a burst, and each IdentityChanged makes the receiver list links, addresses and routes anew.
 func (w *watcher) reportIdentity(ctx context.Context) error {
 	if !w.identity.pending {
 		return nil
@@ -153,11 +153,11 @@ func (w *watcher) reportIdentity(ctx context.Context) error {
 
 // queued reports whether receive would return at once.
 func (w *watcher) queued() bool {
-	some, _ := queued(w.host.events) // after an error, such as EINTR, report at once
+	some, _ := queued(w.host.events) // an error, such as EINTR, counts as an empty queue, so no report is put off
 	return some
 }
 
-// receive reports the events of one datagram.
+// receive waits for one datagram of the kernel, and reports the events in it.
 func (w *watcher) receive(ctx context.Context, buf []byte) error {
 	w.loop.Wait()
 	// With MSG_TRUNC n is the full length, even of a datagram larger than buf.
@@ -171,7 +171,7 @@ func (w *watcher) receive(ctx context.Context, buf []byte) error {
 	case n > len(buf):
 		return fmt.Errorf("%w: a datagram of %d bytes is too long", errLost, n)
 	}
-	// Any process may send to a netlink socket. The kernel's port is 0.
+	// Any process may send to a netlink socket, so ignore what does not come from the kernel, whose port is 0.
 	if sa, ok := from.(*unix.SockaddrNetlink); !ok || sa.Pid != 0 {
 		return nil
 	}
@@ -187,7 +187,7 @@ func (w *watcher) receive(ctx context.Context, buf []byte) error {
 	return nil
 }
 
-// report reports one message of the kernel.
+// report turns one message of the kernel into events, and notes the changes of identities for reportIdentity.
 func (w *watcher) report(ctx context.Context, m syscall.NetlinkMessage) error {
 	switch m.Header.Type {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
@@ -219,19 +219,19 @@ func (w *watcher) report(ctx context.Context, m syscall.NetlinkMessage) error {
 	return nil
 }
 
-// noteAddress records a change of one of the host's own addresses.
+// noteAddress schedules an IdentityChanged if an added or removed address is one of the host's own.
 func (w *watcher) noteAddress(a address) {
 	switch {
 	case a.own():
-		// The MACs of all links depend on which links have an address.
+		// Identity.MACs includes the MAC of every link that has an address, so the identity of any link may have changed.
 		w.identity.add(anyLink)
 	case !a.floating() && perLink(a.prefix.Addr()):
 		w.identity.add(a.index)
 	}
 }
 
-// reportForeign reports an existing address if it cannot be ours. Ours always have a
-// lifetime. The tag proves less: some kernels leave it on an address that another program replaces.
+// reportForeign sends an AddressForeign if an existing address has no lifetime, because this package always binds with a
+// lifetime. It ignores the tag, because some kernels leave our tag on an address that another program replaces.
 func (w *watcher) reportForeign(ctx context.Context, a address) error {
 	if !a.permanent {
 		return nil
@@ -239,7 +239,7 @@ func (w *watcher) reportForeign(ctx context.Context, a address) error {
 	return w.send(ctx, AddressForeign{Index: a.index, Addr: a.prefix.Addr()})
 }
 
-// noteRoute records a change of a default route.
+// noteRoute schedules an IdentityChanged if an added or removed route is a default route.
 func (w *watcher) noteRoute(r route) {
 	switch {
 	case r.bits != 0:
