@@ -14,20 +14,23 @@ import (
 )
 
 const (
-	// The holder of a lock sends holderProbes signals, holderSpacing apart, before it takes over. It repeats one every
-	// holderInterval, well within holderQuiet, and relies on the last one for holderValid.
+	// The holder of a lock sends holderProbes signals, holderSpacing apart, before it takes over. It then sends a signal every
+	// holderInterval, well within the holderQuiet for which a signal keeps the standbys from bidding. It may bind the address
+	// only within holderValid of its last signal.
 	holderProbes   = 6
 	holderSpacing  = time.Millisecond
 	holderInterval = 200 * time.Millisecond
 	holderValid    = 3 * holderQuiet / 4
-	// While a stand-in answers each signal with one of its own, the holder signals only once in each waitingInterval. If it
-	// sent none, a standby might free the lock as a [staleLock].
+	// While a stand-in answers each of the holder's signals with "serving", the holder signals only once in each
+	// waitingInterval. If the holder sent no signals at all, a standby might free the lock as a [staleLock].
 	waitingInterval = 3 * holderInterval
-	// standInProbes replace holderProbes if a member has recently signalled that it serves: its answers may be late.
+	// standInProbes replaces holderProbes if a member has recently signalled that it serves, because that member's answers may
+	// be late.
 	standInProbes = 100
 	// answerWindow is how long the holder listens after its last signal, as long as a proof does after a probe.
 	answerWindow = 10 * time.Millisecond
-	// flushTimeout is how long the holder waits for a [flush]. It then takes over anyway, because all witnesses may be dead.
+	// flushTimeout is how long the holder waits for a [flush]. After the timeout the holder takes over anyway, because all
+	// witnesses may be dead.
 	flushTimeout = announcer.UnmeasuredSilence
 )
 
@@ -41,19 +44,19 @@ type Clearance struct {
 	messenger     messenger
 	previous      []announcer.Host           // the previous owners; the takeover waits for their release itself
 	handover      bool                       // the previous owner has transferred the lock
-	found         station                    // the latest member that was found to serve; its further signals may get lost
-	serving       station                    // the latest signal that a member serves, unless a member has stopped since
+	found         station                    // the latest stand-in found; its claims count even if its signals get lost
+	serving       station                    // the latest "serving" signal; zero if a member has stopped since
 	stopped       station                    // the latest member that has signalled that it has stopped
-	waited        bool                       // one wait is over, in which a member whose kernel answers could have signalled too
+	waited        bool                       // the holder has waited once, so a claimant's agent has had time to signal
 	searchedAt    time.Time                  // when the search began that found no stand-in
-	blocks        func(announcer.Claim) bool // see [Takeover]; nil once the clearance is granted
+	blocks        func(announcer.Claim) bool // Takeover.Blocks; nil once the clearance is granted
 	signals       link.SignalListener
 	claims        link.Listener
 	cancel        context.CancelFunc
 	running       sync.WaitGroup
 	stopRepeating context.CancelFunc
 
-	signalledAt atomic.Int64 // on the clock of the Cluster; any goroutine reads it
+	signalledAt atomic.Int64 // when the last "holding" was sent, on the clock of the Cluster; any goroutine reads it
 }
 
 // Takeover describes what the holder of the lock needs a clearance for.
@@ -61,13 +64,13 @@ type Takeover struct {
 	Previous []announcer.Host // the previous owners
 	Handover bool             // the previous owner has transferred the lock
 	Waits    func()           // is called while another member serves
-	// Blocks reports whether an answer that is no stand-in's makes the takeover pointless. It may be nil.
+	// Blocks reports whether a claim that does not come from a stand-in makes the takeover pointless. Blocks may be nil.
 	Blocks func(announcer.Claim) bool
 }
 
 // AwaitClearance waits until the holder of the lock may take the address over from the previous owners. While another member
-// serves, it has the lock transferred there, or else asks that member to give way.
-// It returns nil if ctx ends, Consul does not answer, or an answer blocks the takeover. Close the Clearance.
+// serves, AwaitClearance has the lock transferred to that member, and asks the member to give way if the transfer is overdue.
+// It returns nil if ctx ends, Consul does not answer, or a claim blocks the takeover. The caller must close the Clearance.
 func AwaitClearance(ctx context.Context, e *Elector, t Takeover) *Clearance {
 	e.awaitOutsider(ctx)
 	c := &Clearance{
@@ -116,15 +119,16 @@ func (c *Clearance) Valid() bool {
 	return c.elector.cluster.Now()-time.Duration(c.signalledAt.Load()) < holderValid && c.Context.Err() == nil
 }
 
-// Recheck looks for a stand-in again if the address may have been free for some time, and ends the clearance if there is one.
-// This host's signals may have been lost meanwhile, and a switch may have hidden the stand-in from the proof's broadcasts.
+// Recheck looks for a stand-in again if the address may have been free for some time, and ends the clearance if it finds a
+// stand-in. This host's signals may have been lost meanwhile, and a switch may have hidden the stand-in from the proof's
+// broadcasts.
 func (c *Clearance) Recheck(freeSince time.Time) {
 	if time.Since(later(freeSince, c.searchedAt)) < holderInterval {
 		return
 	}
 	c.stopRepeating()
 	c.running.Wait()
-	c.messenger.onlyUnicast = true // a switch may answer a broadcast, and after the proof that would pass for a claim
+	c.messenger.onlyUnicast = true // a switch may answer a broadcast, and after the proof its answer would pass for a claim
 	if !c.Valid() {
 		c.cancel()
 	} else if _, served := c.findStandIn(); served {
@@ -143,7 +147,8 @@ func (c *Clearance) Close() {
 	c.claims.Close()
 }
 
-// findStandIn looks for another member that serves the address. owner is zero if only that member's kernel answers.
+// findStandIn looks for another member that serves the address. owner is zero if only the member's kernel answers, and no
+// recent signal names the member.
 func (c *Clearance) findStandIn() (owner station, served bool) {
 	began := time.Now()
 	owner, served = c.probe()
@@ -153,7 +158,8 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 	return owner, served
 }
 
-// probe signals until a member answers for the address, or enough signals are unanswered and no bid goes on.
+// probe sends "holding" signals to find a stand-in. It returns when a member answers for the address, or when enough signals
+// have gone unanswered and no other member is bidding.
 func (c *Clearance) probe() (owner station, served bool) {
 	search := c.newSearch()
 	for sent, done := 1, false; !done && !served && c.Context.Err() == nil; sent++ {
@@ -178,13 +184,13 @@ func (c *Clearance) probe() (owner station, served bool) {
 	return owner, served
 }
 
-// A standInSearch is one call of [Clearance.probe].
+// A standInSearch is the state of one search for a stand-in, which [Clearance.probe] runs.
 type standInSearch struct {
 	began    time.Time
 	standIn  station // the member that has recently signalled that it serves, or zero
-	expected bool    // there is such a member, and it has not stopped
+	expected bool    // standIn is known and has not stopped, so it should answer
 	needed   int     // how many signals must go unanswered
-	flush    flush   // finds out when those signals have left this host
+	flush    flush   // finds out when the needed signals have left this host
 }
 
 // newSearch plans a search. If a stand-in was heard recently, its port may be congested and its answers late. The search is then
@@ -216,9 +222,10 @@ func (s *standInSearch) listen(ctx context.Context, sent int) (enough bool) {
 	return time.Since(s.flush.began) > flushTimeout || s.flush.done(ctx)
 }
 
-// catchUp waits until the frames that have arrived are read, or the next signal is due. With hundreds of addresses on a busy host,
-// the reader falls behind. Further signals would draw more answers for it to read, so none is sent. Hundreds of goroutines that
-// poll the reader would slow it too, so one address polls at a time.
+// catchUp waits until the socket's reader has delivered all frames that have arrived, or the next signal is due. With hundreds
+// of addresses on a busy host, the reader falls behind. The holder sends no signal meanwhile, because each signal would draw
+// more answers for the reader. Only one address polls the reader at a time, because hundreds of polling goroutines would slow
+// it too.
 func (c *Clearance) catchUp() (read bool) {
 	e := c.elector
 	if e.wire().CatchUp(c.Context) {
@@ -241,7 +248,8 @@ func (c *Clearance) hasStopped(s station) bool {
 	return slices.Equal(s.mac, c.stopped.mac) && s.at.Before(c.stopped.at)
 }
 
-// signalHolding sends a signal. continues is false if the previous one had expired, so that others may have bid.
+// signalHolding sends a "holding" signal. continues is false if the previous signal had already expired, so that other members
+// may have bid in between.
 func (c *Clearance) signalHolding() (continues bool, err error) {
 	continues = c.Valid()
 	now := c.elector.cluster.locks.Now()
@@ -250,8 +258,8 @@ func (c *Clearance) signalHolding() (continues bool, err error) {
 	return continues, err
 }
 
-// readFrames reads the frames that have arrived, and reports whether a member has served the address since a time.
-// indirect says whether answers count that may be a switch's.
+// readFrames reads the frames that have arrived, and reports whether they show that a member has served the address at the time
+// since or later. If indirect is false, it ignores claims that a switch may have sent in a host's name.
 func (c *Clearance) readFrames(since time.Time, indirect bool) (owner station, served bool) {
 	for {
 		select {
@@ -287,20 +295,22 @@ func (c *Clearance) noteSignal(h announcer.ReceivedSignal) station {
 	return from
 }
 
-// showsStandIn reports whether a claim from a MAC shows a stand-in: a known one, or a member that the record does not list as a
-// previous owner. The takeover's proof deals with all other senders, and with another program on a member's host.
+// showsStandIn reports whether a claim from a MAC comes from a stand-in: a member that is known to have stood in, or a member
+// that the record does not list as a previous owner. The takeover's proof deals with all other senders, and with another
+// program on a member's host.
 func (c *Clearance) showsStandIn(mac net.HardwareAddr) bool {
 	e := c.elector
 	previous := slices.ContainsFunc(c.previous, func(h announcer.Host) bool { return h.Has(mac) })
 	if last, _ := e.activeStandIn(); slices.Equal(last.mac, mac) || slices.Equal(c.found.mac, mac) {
-		// This member has served without the lock. If it has handed the lock to this host since, it is an ordinary previous owner.
+		// This member has served without the lock. If it has since handed the lock to this host, it is an ordinary previous
+		// owner.
 		return !previous || !c.handover
 	}
 	node := e.identify(mac).node
 	return !previous && node != "" && !(c.waited && e.reportsProgram(node))
 }
 
-// awaitStopped waits for holderInterval, or until a member has signalled after a time that it has stopped.
+// awaitStopped waits for holderInterval. It returns early if a "stopped" signal has arrived after the time since.
 func (c *Clearance) awaitStopped(since time.Time) {
 	for over := time.After(holderInterval); !c.stopped.at.After(since); {
 		select {
@@ -320,7 +330,8 @@ func (c *Clearance) startRepeating() {
 	c.running.Go(func() { c.repeat(ctx) })
 }
 
-// repeat keeps the other members from bidding until ctx ends. It ends the clearance if one of them serves or Consul stops answering.
+// repeat keeps the other members from bidding until ctx ends. It ends the clearance if a member serves or Consul stops
+// answering.
 func (c *Clearance) repeat(ctx context.Context) {
 	cluster, since := c.elector.cluster, time.Now()
 	for asked := cluster.Now(); clock.Sleep(ctx, holderInterval); {
@@ -329,10 +340,11 @@ func (c *Clearance) repeat(ctx context.Context) {
 			c.cancel()
 			return
 		}
+		// Check without blocking whether Consul has answered, or the next signal would be late. A later round sees the answer.
 		switch now := cluster.Now(); {
 		case now < asked:
-		case cluster.answers(asked, 0): // do not block, or the next signal would be late; a later round sees the answer
-			asked = now.Truncate(interval) + interval // aligned, so that all addresses share one request
+		case cluster.answers(asked, 0):
+			asked = now.Truncate(interval) + interval // a multiple of interval, so that all addresses share one request to Consul
 		case now > asked+interval:
 			c.cancel()
 		}

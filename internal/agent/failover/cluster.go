@@ -11,7 +11,7 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// Locks is Consul as this process knows it: *lease.Process.
+// Locks is what this process knows of Consul. *lease.Process implements it.
 type Locks interface {
 	State() (*kv.State, <-chan struct{})
 	Node() string
@@ -27,11 +27,12 @@ const (
 	// timeoutPerAddress, because the answer lists all keys.
 	leaderTimeout     = 50 * time.Millisecond
 	timeoutPerAddress = time.Millisecond
-	// interval is the time between two periodic frames of an address, unless all together would exceed periodicRate.
+	// interval is the time between two periodic frames of an address. The time is longer if all addresses together would send
+	// more than periodicRate frames a second.
 	interval     = time.Second
 	periodicRate = 200
-	// bidFrames limits concurrent bids, by the frames that they send in one round. More frames would queue, and the binds would miss
-	// bindWithin.
+	// bidFrames is how many frames all bids of a process may send in one round, and so limits how many addresses bid at a time.
+	// More frames would queue, and the binds would miss bindWithin.
 	bidFrames = 48
 )
 
@@ -40,19 +41,20 @@ type Cluster struct {
 	locks        Locks
 	sessionTTL   time.Duration
 	rewatch      func()
-	bidSlots     *semaphore.Weighted // bidFrames
-	polling      *semaphore.Weighted // held by the one address that polls a reader which is behind
-	asking       chan struct{}       // full while an elector asks Consul
+	bidSlots     *semaphore.Weighted // has bidFrames slots; a bid holds one for each frame of its signal
+	polling      *semaphore.Weighted // held by the one address that waits for a socket's reader to catch up
+	asking       chan struct{}       // a mutex, which an elector holds while it asks Consul's leader
 	lastCheck    atomic.Pointer[leaderCheck]
 	lossExpected atomic.Bool // set by ExpectLoss, cleared by the standby that asks Consul
 	savedKeys    atomic.Pointer[kv.State]
-	warned       bool // CheckSize has warned; owned by its caller
+	warned       bool // CheckSize has warned; owned by the goroutine that calls CheckSize
 
 	mu       sync.Mutex // guards the following field
 	electors map[string]*Elector
 }
 
-// leaderCheck is the result of a request to Consul's leader, which is repeated until it is answered.
+// leaderCheck is the result of a request that tests whether Consul's leader answers in time. A late request is repeated until
+// the leader answers it.
 type leaderCheck struct {
 	late   bool
 	sentAt time.Duration
@@ -69,9 +71,9 @@ func NewCluster(l Locks, sessionTTL time.Duration, rewatch func()) *Cluster {
 	return c
 }
 
-// lacksConsul reports whether this host must act without Consul. If ask is set, it asks the leader, and concurrent callers share
-// that request. After a timeout they get true for an interval, even if the answer arrives late, because a bid is faster than a
-// slow Consul.
+// lacksConsul reports whether this host must act without Consul. If ask is set, it asks Consul's leader, and concurrent callers
+// share the request. After the request has timed out, callers that set ask get true for an interval, even if the answer arrives
+// late, because a bid is faster than a slow Consul.
 func (c *Cluster) lacksConsul(ask bool) bool {
 	if silent := c.leaderSilent(); silent || !ask {
 		return silent
@@ -93,7 +95,8 @@ func (c *Cluster) leaderSilent() bool {
 	return last.late && !c.answers(last.sentAt, 0)
 }
 
-// answers reports whether the leader answers, within a timeout, a request that was sent at a time or later.
+// answers reports whether Consul's leader has answered a request that was sent at the time since or later. It waits for the
+// answer for at most timeout.
 func (c *Cluster) answers(since, timeout time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -111,7 +114,8 @@ func (c *Cluster) ExpectLoss() {
 	}
 }
 
-// Position returns how many members are in line before this one, behind the host that [Elector.Watched] names for an address.
+// Position returns how many members are in line for an address before this host. The host that [Elector.Watched] names does not
+// count.
 func (c *Cluster) Position(name string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,8 +125,8 @@ func (c *Cluster) Position(name string) int {
 	return 0
 }
 
-// CheckSize warns once if the cluster has grown too large for a bid. One goroutine calls it now and then. Each call tries
-// any one address of each link, because there may be thousands.
+// CheckSize warns once if the cluster has grown too large for a bid. Only one goroutine may call it, and does so periodically.
+// Each call checks only one address of each link, because there may be thousands of addresses.
 func (c *Cluster) CheckSize() {
 	sample := map[int]*Elector{}
 	c.mu.Lock()
@@ -138,7 +142,7 @@ func (c *Cluster) CheckSize() {
 // Recall says that [Locks].State is about to return keys that a previous process has saved.
 func (c *Cluster) Recall(keys *kv.State) { c.savedKeys.Store(keys) }
 
-// recalled reports whether keys are those of Recall, so that Consul has never answered this process.
+// recalled reports whether keys are the saved keys that were passed to Recall. If so, Consul has never answered this process.
 func (c *Cluster) recalled(keys *kv.State) bool { return keys == c.savedKeys.Load() }
 
 // Now reads a clock that counts a suspend.
@@ -167,7 +171,7 @@ func (c *Cluster) join(e *Elector) (leave func()) {
 	}
 }
 
-// groupOf returns the electors of the addresses that are in one group with this one, in the group's order.
+// groupOf returns the electors of the named address's group, in the group's order.
 func (c *Cluster) groupOf(keys *kv.State, name string) (group []*Elector) {
 	names := keys.Together(name)
 	c.mu.Lock()

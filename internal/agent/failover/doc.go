@@ -1,8 +1,9 @@
 // Package failover elects the owner of an address on the segment while Consul is down: on_outage = "failover".
 // docs/internals/failover.md has the rules, and why they leave one owner.
 //
-// Each such address has an [Elector], whose goroutine the VIP starts and joins. While Consul answers, the elector mostly
-// listens. A bid or a stale lock starts and joins one goroutine for its proof, and a [Clearance] one that repeats its signal.
+// Each address with this mode has an [Elector], whose goroutine the VIP starts and joins. While Consul answers, the elector
+// mostly listens. A bid starts and joins one goroutine for its proof, and so does the freeing of a stale lock. A [Clearance]
+// starts and joins one goroutine that repeats its signal.
 //
 // # Files
 //
@@ -22,7 +23,7 @@
 //
 // # Cost
 //
-// In a move, the new owner sends six ARP frames for each host that can serve: about 80 in all with 12 hosts, and 400 with
-// 64. In a takeover without Consul among 64 hosts it sends about 850, or thousands if it waits for a proof. It then takes
-// over one address at a time.
+// In a move, the new owner sends six ARP frames for each host that can serve: about 80 in all with 12 hosts, and 400 with 64.
+// In a takeover without Consul among 64 hosts it sends about 850, or thousands if it waits for a proof. In a cluster of that
+// size, a host takes over one address at a time.
 package failover

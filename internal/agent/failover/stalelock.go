@@ -8,7 +8,8 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// writeTime is how long a holder that has stopped serving has to tell Consul, before a standby does so in its place.
+// writeTime is how long a holder that has stopped serving gets to release its lock, before a standby frees the lock in its
+// place.
 const writeTime = 250 * time.Millisecond
 
 // Why a standby frees a lock.
@@ -20,13 +21,14 @@ var (
 // staleLock is a lock whose holder cannot reach Consul's servers, and so cannot release it when it stops serving. If gossip still
 // works, the session lasts for twice its TTL. So a standby that has Consul watches the address, and frees the lock.
 type staleLock struct {
-	index    uint64  // of the lock at the owner's signal; 0: there is no such lock
-	owner    station // with its last signal
+	index    uint64  // the lock's index when the owner signalled; 0 if no lock is being watched
+	owner    station // the host that serves or has served, with its last signal
 	due      time.Time
-	polledAt time.Time // zero unless a poll awaits its answer
+	polledAt time.Time // when this host polled the address; zero unless the poll awaits its answer
 }
 
-// noteSignal begins or ends the watch. The signal proves nothing, since anybody can forge it.
+// noteSignal begins to watch the lock at a "serving" or "stopped" signal, and ends the watch at "holding". A signal alone never
+// frees the lock, because anybody can forge a signal.
 func (l *staleLock) noteSignal(from station, holder string, index uint64, period time.Duration) {
 	switch {
 	case from.node == "":
@@ -39,11 +41,13 @@ func (l *staleLock) noteSignal(from station, holder string, index uint64, period
 	}
 }
 
-// stepStaleLock polls the address until the kernel of a killed owner would have removed it, or the lock changes. answered
-// is when the address was last heard.
+// stepStaleLock polls the address of a holder that may have lost Consul, and frees the lock if nobody answers. It gives up when
+// the lock changes, or once the kernel of a killed owner would have removed the address. answered is when the address was last
+// heard.
 func (e *Elector) stepStaleLock(ctx context.Context, keys *kv.State, s LocalState, answered time.Time) time.Duration {
 	l, lock, period := &e.staleLock, keys.Locks[e.name], e.cluster.period()
-	// Just after this host has stolen the lock, the keys may still name the victim. An open Clearance shows that they are behind.
+	// Just after this host has stolen the lock, the keys may still name the victim. An open Clearance shows that this host is
+	// the holder.
 	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load()
 	if !othersHold || lock.Index != l.index || time.Since(l.owner.at) > s.Lifetime+4*period {
 		*l = staleLock{}
@@ -79,7 +83,8 @@ func (e *Elector) freeLock(ctx context.Context, keys *kv.State) {
 	e.cluster.locks.Free(ctx, e.name, e.staleLock.index, reason)
 }
 
-// proveWhileStale is prove, but gives up when the lock changes. The proof would otherwise go on against the next owner.
+// proveWhileStale reports whether the nodes have released the address. It gives up when the lock changes, because the proof
+// would otherwise go on against the next owner.
 func (e *Elector) proveWhileStale(ctx context.Context, nodes ...string) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -98,8 +103,8 @@ func (e *Elector) proveWhileStale(ctx context.Context, nodes ...string) bool {
 	}
 }
 
-// freeStoppedHolder lets a stand-in that reaches Consul free the lock, if the holder has signalled "stopped". It needs no proof,
-// because its bid had one.
+// freeStoppedHolder lets a stand-in that reaches Consul free the lock, if the holder has signalled "stopped". The stand-in
+// needs no proof of release, because its bid has included one.
 func (e *Elector) freeStoppedHolder(ctx context.Context) {
 	keys, _ := e.cluster.locks.State()
 	l := e.staleLock

@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// standbyState is what a host knows while it does not serve the address. Each part is forgotten as a whole.
+// standbyState is what a host knows while it does not serve the address. Each part is forgotten as a whole, at the moment that
+// its comment names.
 type standbyState struct {
-	quietUntil time.Time // no bid before then; never forgotten
+	quietUntil time.Time // this host does not bid before this time; never forgotten
 
-	last     lastSigns  // until this host serves
-	excluded exclusions // until Consul answers
-	watch    wireWatch  // until this host serves or Consul answers
-	vacancy  vacancy    // as long as watch, but only until another host is heard to have the address
-	bid      ownBid     // until runBid returns
+	last     lastSigns  // forgotten when this host serves
+	excluded exclusions // forgotten when Consul answers
+	watch    wireWatch  // forgotten when this host serves or Consul answers
+	vacancy  vacancy    // forgotten with watch, and also when another host is heard to have the address
+	bid      ownBid     // forgotten when runBid returns
 }
 
 // lastSigns is what a standby notes of other hosts even while Consul answers, because an outage is noticed late.
 type lastSigns struct {
-	verdict time.Time // DeadSince of the last verdict of the host check, which counts only once
-	holder  string    // the last member to signal a takeover, unless another one has signalled that it serves
+	verdict time.Time // LocalState.DeadSince of the host check's last verdict, so that each verdict counts only once
+	holder  string    // the last member to signal a takeover; empty once a member has signalled that it serves
 }
 
 // exclusions says which hosts are out of the election, although the keys list them.
@@ -30,31 +31,34 @@ type exclusions struct {
 
 // wireWatch is what a standby without Consul learns while the address passes from one owner to the next.
 type wireWatch struct {
-	begun      bool // this host follows the owner on the wire, instead of in the keys
-	claimants  claimants
-	backoff    time.Duration // the pause after the latest bind that took too long
-	everVetoed bool          // this host makes no offer: the owner may not know of the veto, and would leave in vain
+	begun     bool // this host follows the owner on the segment, instead of in the keys
+	claimants claimants
+	backoff   time.Duration // the pause after the latest bind that took too long
+	// This host has had a veto in this outage, so it makes no offer. The owner may not know of the veto, and would leave in
+	// vain.
+	everVetoed bool
 }
 
 // A vacancy is a time in which the address seems to have no owner. It begins with a poll or a loss.
 type vacancy struct {
 	polledAt    time.Time // when this host polled the address; zero if it has not
-	silentSince time.Time // polledAt, if the owner is unknown and this host has been able to hear it ever since; else zero
+	silentSince time.Time // since when an unknown owner is silent; zero if this host could not hear all that time
 	loss        Loss      // zero while the address may still be served
 	lossSeenAt  time.Time
-	vetoesUntil time.Time     // no bid before then, unless the cause of the loss becomes known
-	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0: there was none
+	vetoesUntil time.Time     // until when this host waits for vetoes, unless the cause of the loss becomes known
+	unwitnessed time.Duration // the pause after the latest proof that found no witness; 0 if no proof has failed
 	provedAt    time.Time     // when a proof without a bid last succeeded
 	rival       rival
 }
 
 // rival is the other member whose bid this host has heard last.
 type rival struct {
-	first station // its first signal of that bid
+	first station // the rival, with the first signal of its current bid
 	last  time.Time
 }
 
-// persists notes a signal, and reports whether its sender has been bidding for a while. An invitation of vetoes is a single signal.
+// persists notes a signal, and reports whether its sender has been bidding for a while. A member that only invites vetoes sends
+// a single signal, and so does not persist.
 func (r *rival) persists(from station) bool {
 	if !slices.Equal(r.first.mac, from.mac) || from.at.Sub(r.last) > bidPause {
 		r.first = from
@@ -65,8 +69,8 @@ func (r *rival) persists(from station) bool {
 
 // ownBid is the bid that this host is sending.
 type ownBid struct {
-	signal  *signal // nil: there is none
-	binding bool    // it has won, and ignores later bids: this kernel will answer them
+	signal  *signal // the signal that this host repeats; nil while it does not bid
+	binding bool    // the bid has won, so later bids are ignored: this host's kernel will answer them
 }
 
 // resetAsOff forgets all parts, because the mode is off.
@@ -80,7 +84,7 @@ func (s *standbyState) resetAsOwner() {
 // resetWithConsul forgets the parts that end when Consul answers.
 func (s *standbyState) resetWithConsul() { *s = standbyState{quietUntil: s.quietUntil, last: s.last} }
 
-// keepQuiet puts off this host's next bid until a time at least. A bid that is under way is lost.
+// keepQuiet keeps this host from bidding before the time until. A bid that is under way is lost.
 func (s *standbyState) keepQuiet(until time.Time) { s.quietUntil = later(s.quietUntil, until) }
 
 // ownerLost reports whether the address has no owner, as far as this host knows.
@@ -101,7 +105,8 @@ func (s *standbyState) noteGone(node string) {
 	s.excluded.gone[node] = true
 }
 
-// noteLoss records that the address has lost its owner. A known loss is replaced only if its cause is Unanswered.
+// noteLoss records that the address has lost its owner. The new loss replaces an earlier loss only if the earlier cause is
+// Unanswered, which explains nothing.
 func (s *standbyState) noteLoss(l Loss) {
 	s.noteGone(l.From)
 	delete(s.watch.claimants, l.From)
@@ -110,7 +115,8 @@ func (s *standbyState) noteLoss(l Loss) {
 	}
 }
 
-// backOffUnwitnessed delays the next bid after a proof that did not end, twice as long as after the one before.
+// backOffUnwitnessed delays the next bid after a proof that did not end. The delay doubles with each such proof, up to
+// longestRetry.
 func (s *standbyState) backOffUnwitnessed() {
 	s.vacancy.unwitnessed = min(max(2*s.vacancy.unwitnessed, interval), longestRetry)
 	s.quietUntil, s.vacancy.silentSince = time.Now().Add(s.vacancy.unwitnessed), time.Time{}
