@@ -154,7 +154,8 @@ func withEnding(addr, ending string) string {
 	if strings.Contains(addr, ":") {
 		separator = ":"
 	}
-	kept, replaced := strings.Split(addr, separator), strings.Split(strings.TrimPrefix(ending, separator), separator)
+	kept := strings.Split(addr, separator)
+	replaced := strings.Split(strings.TrimPrefix(ending, separator), separator)
 	return strings.Join(append(kept[:max(len(kept)-len(replaced), 0)], replaced...), separator)
 }
 

@@ -103,7 +103,8 @@ func (c *checker) vip(raw rawVIP, top *Config) VIP {
 	}
 	raw = c.env.complete(raw, "vip")
 	vip := c.settings(raw, vipDefaults, top)
-	vip.Prefix, vip.Group = prefix, raw.group
+	vip.Prefix = prefix
+	vip.Group = raw.group
 	c.linkLocal(raw, &vip)
 	return vip
 }
@@ -133,7 +134,9 @@ func (c *checker) settings(raw rawVIP, def defaults, top *Config) VIP {
 	c.lifetime.deadMan = append(c.lifetime.deadMan, raw.DeadMan)
 	switch {
 	case vip.Unbound:
-		vip.Interface, vip.HostCheck.Misses, vip.Witnesses = "", 0, nil
+		vip.Interface = ""
+		vip.HostCheck.Misses = 0
+		vip.Witnesses = nil
 		if !isSet(raw.DeadMan) {
 			vip.DeadMan = DefaultDeadMan
 		}

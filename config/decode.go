@@ -22,7 +22,8 @@ func decode(body hcl.Body) (raw rawConfig, diags hcl.Diagnostics) {
 			continue
 		}
 		group, problems := d.decodeGroup(block)
-		raw.Groups, diags = append(raw.Groups, group), append(diags, problems...)
+		raw.Groups = append(raw.Groups, group)
+		diags = append(diags, problems...)
 		for _, vip := range group.VIPs {
 			raw.VIPs = append(raw.VIPs, group.member(vip))
 		}
@@ -54,7 +55,8 @@ func newVIPDecoder() vipDecoder {
 
 // decode reads a vip block. It leaves one that has other blocks in it to gohcl.
 func (d vipDecoder) decode(block *hcl.Block, vip *rawVIP) hcl.Diagnostics {
-	vip.Address, vip.AddressRange = block.Labels[0], block.LabelRanges[0]
+	vip.Address = block.Labels[0]
+	vip.AddressRange = block.LabelRanges[0]
 	content, diags := block.Body.Content(d.schema)
 	if len(content.Blocks) > 0 {
 		return gohcl.DecodeBody(block.Body, nil, vip)

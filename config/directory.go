@@ -20,7 +20,8 @@ func (s *sources) addDir(dir string) {
 		s.unreadable(err)
 		return
 	}
-	reads, why := isHCL, "The directory has files named *.hcl, so only those are read."
+	reads := isHCL
+	why := "The directory has files named *.hcl, so only those are read."
 	switch {
 	case slices.ContainsFunc(names, isHCL):
 	case s.env.hasAddresses():
@@ -30,7 +31,8 @@ func (s *sources) addDir(dir string) {
 		}
 		why = variable + " is set, so only files named *.hcl are read from a directory."
 	case slices.ContainsFunc(names, isHCLOrJSON):
-		reads, why = isHCLOrJSON, "Only files named *.hcl or *.json are read from a directory."
+		reads = isHCLOrJSON
+		why = "Only files named *.hcl or *.json are read from a directory."
 	default:
 		s.emptyDir(dir, names)
 		return

@@ -89,7 +89,8 @@ func (e *Error) render(text *strings.Builder, diag hcl.Diagnostic, quote bool) {
 // excerpt returns the file of a problem up to its last line, with the secrets in its lines masked.
 // It returns nil if there are no such lines, as for a variable, or if they are too long.
 func (e *Error) excerpt(diag hcl.Diagnostic) *hcl.File {
-	at, file := *diag.Subject, e.files[diag.Subject.Filename]
+	at := *diag.Subject
+	file := e.files[diag.Subject.Filename]
 	if diag.Context != nil {
 		at = hcl.RangeOver(at, *diag.Context)
 	}
@@ -97,7 +98,8 @@ func (e *Error) excerpt(diag hcl.Diagnostic) *hcl.File {
 		return nil
 	}
 	src := file.Bytes
-	start, end := bytes.LastIndexByte(src[:min(at.Start.Byte, len(src))], '\n')+1, len(src)
+	start := bytes.LastIndexByte(src[:min(at.Start.Byte, len(src))], '\n') + 1
+	end := len(src)
 	from := min(max(start, at.End.Byte), end)
 	if n := bytes.IndexByte(src[from:], '\n'); n >= 0 {
 		end = from + n + 1

@@ -63,8 +63,11 @@ func (c *checker) groupName(name string, at hcl.Range) {
 // member returns a vip block of the group with the group's keys of placement, and its on_outage as the default.
 func (g rawGroup) member(vip rawVIP) rawVIP {
 	vip.group = g.Name
-	vip.Priority, vip.Preempt, vip.PreemptDelay = g.Priority, g.Preempt, g.PreemptDelay
-	vip.Require, vip.WhenNoneFit = g.Require, g.WhenNoneFit
+	vip.Priority = g.Priority
+	vip.Preempt = g.Preempt
+	vip.PreemptDelay = g.PreemptDelay
+	vip.Require = g.Require
+	vip.WhenNoneFit = g.WhenNoneFit
 	if !isSet(vip.OnOutage) {
 		vip.OnOutage = g.OnOutage
 	}

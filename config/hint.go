@@ -15,7 +15,8 @@ import (
 
 // withHint returns a problem that the HCL library has found in src, with the likely correction.
 func withHint(diag *hcl.Diagnostic, src []byte, bodies []hcl.Body) *hcl.Diagnostic {
-	start, end := diag.Subject.Start.Byte, diag.Subject.End.Byte
+	start := diag.Subject.Start.Byte
+	end := diag.Subject.End.Byte
 	if start > end || end > len(src) {
 		return diag
 	}

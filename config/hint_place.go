@@ -58,7 +58,8 @@ func (v vocabulary) add(place string, language reflect.Type) {
 // withPlace extends the explanation of a name that is not allowed here. It says where the name belongs, or else what is allowed.
 func withPlace(diag *hcl.Diagnostic, name, here string) string {
 	v := newVocabulary()
-	asKey, asBlock := homes(v.keys, name), homes(v.blocks, name)
+	asKey := homes(v.keys, name)
+	asBlock := homes(v.blocks, name)
 	home := cmp.Or(asKey, asBlock)
 	if diag.Summary == "Unsupported block type" {
 		home = cmp.Or(asBlock, asKey)

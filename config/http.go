@@ -60,7 +60,8 @@ func (c *checker) http(raw []rawHTTP) (endpoints []Endpoint) {
 			continue
 		}
 		c.notFloating(e, at)
-		endpoints, seen[e] = append(endpoints, e), true
+		endpoints = append(endpoints, e)
+		seen[e] = true
 	}
 	return endpoints
 }

@@ -174,7 +174,9 @@ func (s *sources) config() (*Config, error) {
 		return nil, s.problems(s.diags)
 	}
 	bodies, files, diags := s.reader.Parse()
-	s.bodies, s.files, s.diags = bodies, files, append(s.diags, diags...)
+	s.bodies = bodies
+	s.files = files
+	s.diags = append(s.diags, diags...)
 	if s.exceeded() {
 		return nil, s.problems(s.diags)
 	}

@@ -116,7 +116,8 @@ func agentAddress(s string) (string, string) {
 	complaint := fmt.Sprintf("%q is not the address of a Consul agent, such as 127.0.0.1:8500, https://consul.example.com:8501 or unix:///run/consul.sock.", s)
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
-		scheme, rest = "http", s
+		scheme = "http"
+		rest = s
 	}
 	switch scheme {
 	case "unix":

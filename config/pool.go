@@ -67,7 +67,8 @@ func (c *Config) AnyUnbound() bool {
 
 // Required returns the checks that an address or a pool requires.
 func (c *Config) Required() []Check {
-	names, groups := map[string]bool{}, map[string]bool{}
+	names := map[string]bool{}
+	groups := map[string]bool{}
 	for _, v := range c.Settings() {
 		if v.Group != "" && groups[v.Group] { // its addresses share one list
 			continue
@@ -170,8 +171,11 @@ func (c *checker) disjoint(raw []rawPool, pools []Pool) {
 	}
 	slices.SortStableFunc(all, func(a, b part) int { return byFirst(a.Range, b.Range) })
 	for i := 1; i < len(all); i++ {
-		if a, b := all[i-1], all[i]; a.compare(b.First) == 0 {
-			first, second := raw[min(a.pool, b.pool)], raw[max(a.pool, b.pool)]
+		a := all[i-1]
+		b := all[i]
+		if a.compare(b.First) == 0 {
+			first := raw[min(a.pool, b.pool)]
+			second := raw[max(a.pool, b.pool)]
 			c.report("Overlapping pools", second.Addresses.Expr.Range(),
 				fmt.Sprintf("%s is already in the pool %.64q at %s.", b.First, first.Name, position(first.NameRange)))
 		}

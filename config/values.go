@@ -35,11 +35,13 @@ func choice[T ~string](names ...T) func(string) (T, string) {
 // suggestion is a sentence that suggests the nearest of the names, if s differs from it in one or two letters. In a short
 // word, two letters must be swapped ones, or "wait" would lead to "exit".
 func suggestion[T ~string](s string, names []T) (sentence string) {
-	s, least := strings.ToLower(s), 3
+	s = strings.ToLower(s)
+	least := 3
 	for _, name := range names {
 		lower := strings.ToLower(string(name))
 		if d := levenshtein.Distance(s, lower, nil); d < least && (2*d < len(s) || sortedLetters(s) == sortedLetters(lower)) {
-			least, sentence = d, fmt.Sprintf(" Did you mean %q?", name)
+			least = d
+			sentence = fmt.Sprintf(" Did you mean %q?", name)
 		}
 	}
 	return sentence

@@ -191,7 +191,8 @@ func reservedName(name string) *hcl.Diagnostic {
 // letters, or whose block was left out, such as CONSUL_VIP_INTERFACE. A token has a variable
 // of Consul's.
 func likely(name string, known []variable) string {
-	best, least := "", 3
+	best := ""
+	least := 3
 	for _, v := range known {
 		key := variableName(v.key())
 		for _, d := range []int{
@@ -200,7 +201,8 @@ func likely(name string, known []variable) string {
 			levenshtein.Distance(withoutVIP(name), withoutVIP(v.name), nil),
 		} {
 			if d < least {
-				best, least = v.name, d
+				best = v.name
+				least = d
 			}
 		}
 	}

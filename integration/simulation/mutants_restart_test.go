@@ -37,7 +37,7 @@ var restartMutations = []mutation{
 	{
 		forgetsAtBoot,
 		"internal/agent/saved/state.go",
-		"s.Boot, s.Checks,", "s.Node = `?`\n\t\ts.Boot, s.Checks,",
+		"s.Boot = boot", "s.Node = `?`\n\t\ts.Boot = boot",
 		"after a power cut", "^long outage after a power cut$",
 	},
 }

@@ -102,7 +102,10 @@ func (c *console) runAnnounce(args []string) int {
 func (f *announceFlags) options() (o announce.Options, err error) {
 	switch {
 	case f.once:
-		f.count, f.delay, f.jitter, f.watch = 1, 0, 0, string(announce.WatchNo)
+		f.count = 1
+		f.delay = 0
+		f.jitter = 0
+		f.watch = string(announce.WatchNo)
 	case !given(f.FlagSet, "jitter"):
 		f.jitter = min(seconds(time.Second), f.interval/10)
 	}

@@ -86,9 +86,11 @@ func parseAddress(text string) (netip.Addr, error) {
 	}
 	addr, err := netip.ParseAddr(host)
 	if prefix, prefixErr := netip.ParsePrefix(host); prefixErr == nil {
-		addr, err = prefix.Addr(), nil
+		addr = prefix.Addr()
+		err = nil
 	} else if prefix, maskErr := config.ParseAddress(host); maskErr == nil {
-		addr, err = prefix.Addr(), nil
+		addr = prefix.Addr()
+		err = nil
 	}
 	if err != nil {
 		return addr, usageError(setting.NotAnAddress(text).Error())
@@ -141,7 +143,8 @@ func (s *seconds) Set(text string) error {
 	d, err := time.ParseDuration(text)
 	if err != nil {
 		if n, numberErr := strconv.ParseUint(text, 10, 32); numberErr == nil {
-			d, err = time.Duration(n)*time.Second, nil
+			d = time.Duration(n) * time.Second
+			err = nil
 		}
 	}
 	switch {

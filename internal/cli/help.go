@@ -64,7 +64,8 @@ func help(usage, text string, fs *flag.FlagSet) string {
 
 // splitFlags divides the flags of a command that connects to Consul.
 func splitFlags(fs *flag.FlagSet) (own, connection *flag.FlagSet) {
-	own, connection = new(flag.FlagSet), new(flag.FlagSet)
+	own = new(flag.FlagSet)
+	connection = new(flag.FlagSet)
 	new(consul.Flags).Register(connection)
 	fs.VisitAll(func(f *flag.Flag) {
 		if connection.Lookup(f.Name) == nil {

@@ -64,7 +64,8 @@ func (f *operatorFlags) sign(ctx context.Context, outcomes ...operator.Outcome) 
 // transition is a sentence about the owner of an address before and after a
 // command, and the time between.
 func transition(o operator.Outcome) string {
-	from, to := cmp.Or(o.From, nobody), owner(o)
+	from := cmp.Or(o.From, nobody)
+	to := owner(o)
 	if o.FromForeign {
 		from = anotherProgram
 	}

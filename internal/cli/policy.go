@@ -34,7 +34,8 @@ type policyOptions struct {
 }
 
 func newPolicyFlags(out io.Writer) (*flag.FlagSet, *policyOptions) {
-	fs, o := flagSet("policy", out), new(policyOptions)
+	fs := flagSet("policy", out)
+	o := new(policyOptions)
 	o.register(fs)
 	fs.StringVar(&o.node, "node", "", "the host's `name` in consul members, also if the configuration has a node_name")
 	return fs, o

@@ -69,10 +69,12 @@ func probeTable(compared bool, results []probe.Result) string {
 			stations = []probe.Station{{}} // one line all the same
 		}
 		for i, s := range stations {
-			first, station := []string{r.Addr.String(), r.Interface}, []string{s.MAC.String(), delay(s), note(r, s, i == 0)}
+			first := []string{r.Addr.String(), r.Interface}
+			station := []string{s.MAC.String(), delay(s), note(r, s, i == 0)}
 			if compared {
 				result := cmp.Or(strings.Join(problems(r), ", "), "ok")
-				first, station = []string{r.Addr.String(), result, r.Status, r.Node}, append([]string{s.Node}, station...)
+				first = []string{r.Addr.String(), result, r.Status, r.Node}
+				station = append([]string{s.Node}, station...)
 			}
 			if i > 0 {
 				first = slices.Repeat([]string{" "}, len(first)) // it is the same address

@@ -40,7 +40,8 @@ func catchSignals() (s signals, restore func()) {
 // result, or its error. The goroutine ends with ctx or stop; stop waits for it, but not
 // for a load that has begun: a file may never answer, and the process must end.
 func (s signals) configs(ctx context.Context, load func() (*config.Config, error)) (loaded <-chan *config.Config, refused <-chan error, stop func()) {
-	configs, errs := make(chan *config.Config), make(chan error)
+	configs := make(chan *config.Config)
+	errs := make(chan error)
 	return configs, errs, background(ctx, func(ctx context.Context) {
 		for {
 			select {
@@ -62,9 +63,12 @@ func (s signals) configs(ctx context.Context, load func() (*config.Config, error
 			case <-ctx.Done():
 				return
 			}
-			to, failed := configs, chan error(nil) // only one of them is ready
+			// The channel that does not apply is nil, so its case never runs.
+			to := configs
+			var failed chan error
 			if err != nil {
-				to, failed = nil, errs
+				to = nil
+				failed = errs
 			}
 			select {
 			case to <- cfg:

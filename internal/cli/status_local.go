@@ -138,7 +138,9 @@ func consulText(s *status.Snapshot, now time.Time) string {
 
 // sessionText says what the session, or the lack of one, means for the addresses.
 func sessionText(s *status.Snapshot) string {
-	c, kept, outlasting := s.Consul, s.Kept(), s.Outlasting()
+	c := s.Consul
+	kept := s.Kept()
+	outlasting := s.Outlasting()
 	switch {
 	case c.Session == "" && kept > 0:
 		return fmt.Sprintf("no session, and this host serves %d without a lock", kept)

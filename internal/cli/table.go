@@ -93,7 +93,8 @@ func (t *table) line(row []string) string {
 		}
 		fmt.Fprintf(&b, "%-*s%*s", w, string(cell), columnGap, "")
 	}
-	note, indent := printable.Line(row[len(t.widths)]), t.offset(len(t.widths))
+	note := printable.Line(row[len(t.widths)])
+	indent := t.offset(len(t.widths))
 	switch room := t.screen - indent; {
 	case t.screen == 0 || note == "" || utf8.RuneCountInString(note) <= room:
 	case room < narrowNote:
@@ -120,7 +121,8 @@ func tableText(head string, rows [][]string) string { return newTable(head, rows
 // wrap breaks a line that begins at the column indent, so that it fits a screen. A width of 0 is no limit.
 func wrap(text string, width, indent int) string {
 	var lines []string
-	rest, room := []rune(text), max(width-indent, 1)
+	rest := []rune(text)
+	room := max(width-indent, 1)
 	for width > 0 && len(rest) > room {
 		end := room
 		for end > 0 && rest[end] != ' ' {
@@ -174,11 +176,13 @@ func addressesText(addresses []string) string {
 
 // mergeNodes joins the rows that differ only in the column of the node.
 func mergeNodes(rows [][]string, column int) (merged [][]string) {
-	nodes, first := map[string][]string{}, map[string][]string{}
+	nodes := map[string][]string{}
+	first := map[string][]string{}
 	for _, row := range rows {
 		rest := fmt.Sprintf("%q %q", row[:column], row[column+1:])
 		if first[rest] == nil {
-			first[rest], merged = row, append(merged, row)
+			first[rest] = row
+			merged = append(merged, row)
 		}
 		nodes[rest] = append(nodes[rest], row[column])
 		first[rest][column] = printable.List(nodes[rest], printable.Few)

@@ -27,7 +27,8 @@ func validateHelp() string {
 }
 
 func newValidateFlags(out io.Writer) (*flag.FlagSet, *paths) {
-	fs, files := flagSet("validate", out), new(paths)
+	fs := flagSet("validate", out)
+	files := new(paths)
 	fs.Var(files, "config", "a `file` or directory, as for the agent; the same as an argument")
 	return fs, files
 }

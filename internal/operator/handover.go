@@ -32,7 +32,8 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	if err := whyWarnedAgainst(s, t.vip, to, named); err != nil {
 		return Outcome{}, err
 	}
-	c, vip := begin(s, t), t.vip
+	c := begin(s, t)
+	vip = t.vip
 	s, err = o.prepareHandOver(ctx, s, t, to)
 	if err != nil {
 		return c.pending(), err

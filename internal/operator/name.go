@@ -34,14 +34,16 @@ func host(node string) string {
 // DidYouMean returns "; did you mean NODE?" if one of nodes is near to a name that is none of them, and nearer than
 // all others. Letter case and a domain make no difference. Otherwise it returns an empty string.
 func DidYouMean(name string, nodes []string) string {
-	nearest, least := "", typos+1
+	nearest := ""
+	least := typos + 1
 	for _, node := range nodes {
 		switch distance := levenshtein.Distance(host(name), host(node), nil); {
 		case node == name:
 			return ""
 		case node == "" || node == nearest:
 		case distance < least:
-			nearest, least = node, distance
+			nearest = node
+			least = distance
 		case distance == least:
 			nearest = ""
 		}

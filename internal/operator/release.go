@@ -28,7 +28,8 @@ func (o *Operator) Release(ctx context.Context, vip string) (Outcome, error) {
 	if err := cmp.Or(t.agreed(s), whyNotReleased(s, c)); err != nil {
 		return Outcome{}, err
 	}
-	session, leaving := s.Locks[t.vip].Session, append(t.servedBy(s, c.from), t.vip)
+	session := s.Locks[t.vip].Session
+	leaving := append(t.servedBy(s, c.from), t.vip)
 	return o.request(ctx, c, c.from, func(s *kv.State) bool {
 		return !slices.ContainsFunc(leaving, func(vip string) bool {
 			return !s.LockKnown(vip) || s.Locks[vip].Session == session || !stable(s, vip, c.from)

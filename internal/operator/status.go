@@ -118,7 +118,8 @@ func GivenBackSince(s *kv.State, since time.Time) (list []GivenBack) {
 	for name, l := range s.Locks {
 		r := l.Record
 		if r.GivenBack != nil {
-			r.At, r.Reason = cmp.Or(r.At, r.GivenBack), kv.ErrServiceLeft.Error()
+			r.At = cmp.Or(r.At, r.GivenBack)
+			r.Reason = kv.ErrServiceLeft.Error()
 		}
 		if !listed[name] && r.At != nil && r.At.After(since) {
 			list = append(list, GivenBack{name, r.Service, r.Node, r.Reason, *r.At})
@@ -166,10 +167,13 @@ func status(s *kv.State, name string) Status {
 	}
 	st.State, st.Node = s.Owner(name)
 	group, _ := s.GroupOf(name)
-	st.Group, st.Service = group.Name, cmp.Or(s.Service(name), l.Record.LastService())
+	st.Group = group.Name
+	st.Service = cmp.Or(s.Service(name), l.Record.LastService())
 	// During a transfer the rest of the record is about the previous owner.
 	if s.ServedBy(name) != "" {
-		st.Owner, st.Since, st.Moved = l.Record.Owner, l.Record.Since, l.Record.Moved
+		st.Owner = l.Record.Owner
+		st.Since = l.Record.Since
+		st.Moved = l.Record.Moved
 	}
 	for _, node := range s.Contenders(name) {
 		m := s.Members[node]

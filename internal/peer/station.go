@@ -15,7 +15,8 @@ import (
 
 // Owner completes the owner of an address with an interface of this host.
 func (l Local) Owner(o kv.Owner, name string, addr netip.Addr) kv.Owner {
-	o.Interface, o.MAC = name, l.MAC.String()
+	o.Interface = name
+	o.MAC = l.MAC.String()
 	o.MACs = kv.NewMACList(slices.DeleteFunc(FormatMACs(l.Identity.MACs), func(mac string) bool { return mac == o.MAC }))
 	if source := l.Identity.Source(addr); source.IsValid() {
 		o.Host = source.String()

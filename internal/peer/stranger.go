@@ -54,7 +54,8 @@ func SecondOwners(s *kv.State, vip string) []string {
 // Awaited names the program or the machine that has an address while the members wait for it, as a part of a sentence. It is
 // empty if they wait for none.
 func Awaited(s *kv.State, vip string) string {
-	record, nodes := s.Locks[vip].Record, OtherPrograms(s, vip)
+	record := s.Locks[vip].Record
+	nodes := OtherPrograms(s, vip)
 	failing := s.FailingMeans(vip)
 	blocks := failing.Kind == kv.Stranger
 	switch status, _ := s.Owner(vip); {

@@ -95,7 +95,8 @@ func (r *Reader) Add(name string, text []byte) hcl.Diagnostics {
 		}
 		return r.exceed(s.problem, at)
 	}
-	r.tokens, r.sources = s.tokens, append(r.sources, src)
+	r.tokens = s.tokens
+	r.sources = append(r.sources, src)
 	return nil
 }
 
@@ -114,7 +115,9 @@ func (r *Reader) Parse() (bodies []hcl.Body, files map[string]*hcl.File, diags h
 		file, pieces, problems := parse(src)
 		problems = append(problems, loneCarriageReturns(src)...)
 		file.Bytes = src.text
-		files[src.name], bodies, diags = file, append(bodies, pieces...), append(diags, problems...)
+		files[src.name] = file
+		bodies = append(bodies, pieces...)
+		diags = append(diags, problems...)
 	}
 	return bodies, files, diags
 }
@@ -144,7 +147,8 @@ func (r *Reader) parseNative(src source) (first *hcl.File, bodies []hcl.Body, di
 		if diags.HasErrors() {
 			break
 		}
-		start.Byte, start.Line = end, start.Line+bytes.Count(piece, []byte("\n"))
+		start.Byte = end
+		start.Line = start.Line + bytes.Count(piece, []byte("\n"))
 	}
 	return first, bodies, diags
 }

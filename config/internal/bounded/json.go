@@ -63,7 +63,8 @@ func (t *translator) schema(language reflect.Type) schema {
 		}
 		if f.Tag.Get("hcl") == ",remain" { // the block also takes the keys of another kind
 			rest := t.schema(f.Type)
-			s.Attributes, s.Blocks = append(s.Attributes, rest.Attributes...), append(s.Blocks, rest.Blocks...)
+			s.Attributes = append(s.Attributes, rest.Attributes...)
+			s.Blocks = append(s.Blocks, rest.Blocks...)
 			maps.Copy(s.blocks, rest.blocks)
 		}
 	}

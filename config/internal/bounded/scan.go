@@ -50,16 +50,20 @@ const (
 // can be parsed alone.
 func (s *scanner) file(size int) (ends []int) {
 	s.open = []frame{{kind: lines}}
-	piece, block, blockAt := s.tokens, s.tokens, 0
+	piece := s.tokens
+	block := s.tokens
+	blockAt := 0
 	for s.more() {
 		s.next()
 		if s.tokens-block > maxBlockTokens {
 			s.fail(blockTooLarge, blockAt)
 		}
 		if len(s.open) == 1 && s.text[s.at-1] == '\n' {
-			block, blockAt = s.tokens, s.at
+			block = s.tokens
+			blockAt = s.at
 			if s.tokens-piece >= size {
-				piece, ends = s.tokens, append(ends, s.at)
+				piece = s.tokens
+				ends = append(ends, s.at)
 			}
 		}
 	}
@@ -89,7 +93,8 @@ func (s *scanner) more() bool {
 
 func (s *scanner) fail(problem string, at int) {
 	if s.problem == "" {
-		s.problem, s.problemAt = problem, at
+		s.problem = problem
+		s.problemAt = at
 	}
 }
 
@@ -184,7 +189,8 @@ func (s *scanner) comment(end string) {
 	if end != "\n" {
 		n = bytes.Index(rest[2:], []byte(end))
 		if n < 0 {
-			s.at, s.broken = s.at+2, true
+			s.at += 2
+			s.broken = true
 			return
 		}
 		n += 4
@@ -368,9 +374,15 @@ func (s *scanner) skip(prefix string) bool {
 
 func (s *scanner) top() *frame { return &s.open[len(s.open)-1] }
 
-func (s *scanner) push(f frame) { s.open, s.depth = append(s.open, f), s.depth+1 }
+func (s *scanner) push(f frame) {
+	s.open = append(s.open, f)
+	s.depth++
+}
 
-func (s *scanner) pop() { s.open, s.depth = s.open[:len(s.open)-1], s.depth-1-s.top().operators }
+func (s *scanner) pop() {
+	s.depth -= 1 + s.top().operators
+	s.open = s.open[:len(s.open)-1]
+}
 
 func (s *scanner) operators(n int) {
 	s.top().operators += n

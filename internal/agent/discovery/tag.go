@@ -30,9 +30,11 @@ func meant(tag string) bool {
 	if inNamespace.MatchString(tag) {
 		return true
 	}
-	key, value := tag, ""
+	key := tag
+	value := ""
 	if i := strings.IndexAny(tag, "=:"); i >= 0 {
-		key, value = tag[:i], tag[i+1:]
+		key = tag[:i]
+		value = tag[i+1:]
 	}
 	key = lettersOf(key)
 	_, notAddress := netip.ParseAddr(strings.TrimSpace(value))

@@ -44,12 +44,17 @@ type group struct {
 // setGroups replaces the groups. A reload causes no event. A removed address stays in its group until it has left
 // this host. The caller holds mu.
 func (r *Runner) setGroups(vips []config.VIP) {
-	before, byName := r.groups, map[string]*group{}
+	before := r.groups
+	byName := map[string]*group{}
 	for _, g := range before {
-		g.addrs, byName[g.name] = nil, g
+		g.addrs = nil
+		byName[g.name] = g
 	}
 	r.groups = map[netip.Addr]*group{}
-	add := func(g *group, addr netip.Addr) { r.groups[addr], g.addrs = g, append(g.addrs, addr) }
+	add := func(g *group, addr netip.Addr) {
+		r.groups[addr] = g
+		g.addrs = append(g.addrs, addr)
+	}
 	for _, v := range vips {
 		if v.Group == "" {
 			continue
@@ -106,7 +111,8 @@ func (g *group) served() []netip.Addr {
 // reset clears the state of the group's ownership.
 func (g *group) reset() {
 	g.stopArriving()
-	g.acquired, g.preReleased = nil, false
+	g.acquired = nil
+	g.preReleased = false
 }
 
 func (g *group) stopArriving() {
@@ -187,7 +193,8 @@ func (g *group) onLeft(e Event) {
 		g.addrs = slices.DeleteFunc(g.addrs, func(addr netip.Addr) bool { return addr == e.Address })
 	}
 	if e.Kind != config.HookReleased {
-		g.failure, g.failedAt = e, time.Now()
+		g.failure = e
+		g.failedAt = time.Now()
 	}
 	if g.serving > 0 {
 		g.departIfComplete()
@@ -202,7 +209,8 @@ func (g *group) onLeft(e Event) {
 	if g.acquired != nil {
 		g.r.enqueue(g.job(e, g.acquired))
 	}
-	g.failedAt, g.hasLeft = time.Time{}, true
+	g.failedAt = time.Time{}
+	g.hasLeft = true
 	g.reset()
 }
 
@@ -237,7 +245,8 @@ func (g *group) departIfComplete() {
 	}
 	if first := d.waiting[served[0]]; g.acquired != nil {
 		j := g.job(first.Event, served)
-		j.ctx, g.preReleased = first.ctx, true
+		j.ctx = first.ctx
+		g.preReleased = true
 		d.ended = append(d.ended, g.r.enqueueAwaited(j))
 	}
 	for _, addr := range served {

@@ -85,7 +85,8 @@ func (c *ARPCap) count(present []string, now time.Time) []string {
 		case !until.After(now):
 			delete(c.counted, node)
 		case next.IsZero() || until.Before(next):
-			next, c.due = until, time.After(until.Sub(now))
+			next = until
+			c.due = time.After(until.Sub(now))
 		}
 	}
 	return slices.Sorted(maps.Keys(c.counted))

@@ -13,7 +13,8 @@ const (
 	// test fails.
 	filterInterval = 20 * time.Second
 	// After a silent member, the next one is tried sooner. Under max_arp_rate, a takeover from that member may need the frames.
-	filterRetry, cappedFilterRetry = time.Second, 10 * time.Second
+	filterRetry       = time.Second
+	cappedFilterRetry = 10 * time.Second
 )
 
 // followSourceFilter lets the wire test one member after the other, until ctx ends.

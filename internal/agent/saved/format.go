@@ -118,7 +118,8 @@ func decode(data []byte) (*State, error) {
 	case f.Version < 1 || f.Node == "" || f.Node != printable.Line(f.Node):
 		return nil, errors.New("it is damaged: it has no version or no node")
 	}
-	names, list := kv.NewKeys(f.Prefix), kv.List{Index: f.Index, Filtered: f.Filtered}
+	names := kv.NewKeys(f.Prefix)
+	list := kv.List{Index: f.Index, Filtered: f.Filtered}
 	for _, k := range f.Keys {
 		if !strings.HasPrefix(k.Key, names.Folder()) {
 			return nil, fmt.Errorf("it is damaged: the key %q is outside its prefix", k.Key)

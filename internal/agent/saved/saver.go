@@ -136,7 +136,9 @@ func (s *Saver) load(at Start) (*State, error) {
 	}
 	previous = previous.after(at, s.disk.Boot())
 	counted := *previous
-	counted.Left, counted.Restarted, s.state.Adoptions = nil, time.Time{}, previous.Adoptions
+	counted.Left = nil
+	counted.Restarted = time.Time{}
+	s.state.Adoptions = previous.Adoptions
 	if err := s.write(&counted); err != nil {
 		return nil, fmt.Errorf("it cannot be rewritten: %w", err)
 	}
@@ -147,7 +149,8 @@ func (s *Saver) load(at Start) (*State, error) {
 func (s *Saver) follow(ctx context.Context) {
 	due := time.NewTimer(rewrite)
 	defer due.Stop()
-	changed, pause := s.changed, settle
+	changed := s.changed
+	pause := settle
 	for {
 		select {
 		case <-changed:
@@ -157,14 +160,16 @@ func (s *Saver) follow(ctx context.Context) {
 			began := time.Now()
 			s.changed.Clear()
 			err := s.save()
-			changed, pause = s.changed, settle+min(restFactor*time.Since(began), longestRest)
+			changed = s.changed
+			pause = settle + min(restFactor*time.Since(began), longestRest)
 			if err != nil {
 				due.Reset(retry)
 			} else {
 				due.Reset(rewrite)
 			}
 		case r := <-s.restarts:
-			s.state.Left, s.state.Restarted = r.left, time.Now()
+			s.state.Left = r.left
+			s.state.Restarted = time.Now()
 			r.written <- s.save()
 		case <-ctx.Done():
 			if changed == nil || len(changed) > 0 || s.state.Left != nil {
@@ -183,7 +188,8 @@ func (s *Saver) save() error {
 	if s.state.Keys == nil {
 		return errNothingKnown
 	}
-	s.state.Boot, s.state.learned = s.disk.Boot(), time.Time{}
+	s.state.Boot = s.disk.Boot()
+	s.state.learned = time.Time{}
 	if l, _ := s.loaded.Get(); l.state != nil && l.state.Keys == s.state.Keys { // Consul has not answered this process
 		s.state.learned = l.state.learned
 	}

@@ -80,7 +80,11 @@ func (s *State) check(at Start) error {
 // after returns what is still true at a start, and counts that start.
 func (s State) after(at Start, boot Boot) *State {
 	if s.Boot.ID != boot.ID {
-		s.Boot, s.Checks, s.Instances, s.Adoptions, s.Left = boot, nil, nil, nil, nil
+		s.Boot = boot
+		s.Checks = nil
+		s.Instances = nil
+		s.Adoptions = nil
+		s.Left = nil
 	}
 	if at.Leftovers {
 		s.Adoptions = kv.AddAdoption(s.Adoptions, at.Uptime, len(s.Left) > 0)

@@ -259,9 +259,11 @@ func (s *service) announce(ctx context.Context, events <-chan netif.Event, claim
 			return err
 		case c := <-incoming:
 			err = s.onClaim(c)
-			incoming, pauseOver = nil, time.After(claimPause)
+			incoming = nil
+			pauseOver = time.After(claimPause)
 		case <-pauseOver:
-			incoming, pauseOver = claims, nil
+			incoming = claims
+			pauseOver = nil
 		case e := <-events:
 			err = s.onEvent(ctx, e)
 		case <-refresh.C:

@@ -13,7 +13,8 @@ func (d *distinct) add(reason, host string, f Finding) {
 		d.findings[i].SameFor = append(d.findings[i].SameFor, host)
 		return
 	}
-	d.reasons, d.findings = append(d.reasons, reason), append(d.findings, f)
+	d.reasons = append(d.reasons, reason)
+	d.findings = append(d.findings, f)
 }
 
 func (d *distinct) all() (findings []Finding) {

@@ -27,7 +27,8 @@ func fileModes(f *Facts) (findings []Finding) {
 			Cost: "that user can add a hook, which runs with the agent's privileges and token", Fix: shell("chmod", "o-w", e.Writable),
 		}
 		if match := nomadTask.FindStringSubmatch(e.Writable); match != nil { // Nomad sets the modes inside each allocation
-			finding.Found, finding.Fix = "any local user may enter Nomad's directory "+match[1], shell("chmod", "700", match[1])
+			finding.Found = "any local user may enter Nomad's directory " + match[1]
+			finding.Fix = shell("chmod", "700", match[1])
 			finding.Cost = "that user can replace the program of a task that is starting, and so become root; " +
 				"but after the fix, raw_exec tasks with a user cannot start on this client"
 		}
@@ -86,7 +87,10 @@ func withEntries(paths []string) []string {
 // string. It ends at a symbolic link, and at a directory that other users may not enter. An allocation that the agent has closed
 // does not count as such, because the next one is open again until its task starts.
 func writableOn(path string) string {
-	const othersWrite, othersEnter = 0o002, 0o001
+	const (
+		othersWrite = 0o002
+		othersEnter = 0o001
+	)
 	at := "/"
 	for name := range strings.SplitSeq(path, "/") {
 		at = filepath.Join(at, name)

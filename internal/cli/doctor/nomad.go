@@ -38,7 +38,8 @@ func nomadAddresses(f *Facts) []Finding {
 	floating := f.floatingSet()
 	floats := func(a nomadAddress) bool { return floating[a.Addr] }
 	defaults := filter(f.Nomad.Addrs, func(a nomadAddress) bool { return a.Network == "default" })
-	own, taken := filter(defaults, func(a nomadAddress) bool { return !floats(a) }), filter(defaults, floats)
+	own := filter(defaults, func(a nomadAddress) bool { return !floats(a) })
+	taken := filter(defaults, floats)
 	switch {
 	case len(own) > 0 && len(listedFirst(f.Links, own[0])) > 0:
 		return []Finding{nomadFirst(f, own[0], len(taken) > 0)}
@@ -96,8 +97,10 @@ func nomadFirst(f *Facts, own nomadAddress, happened bool) Finding {
 	for _, a := range f.Nomad.Addrs {
 		shared := func(b nomadAddress) bool { return b.Network == a.Network && floating[b.Addr] }
 		if a.Network != "default" && a.Addr == own.Addr && !slices.ContainsFunc(f.Nomad.Addrs, shared) {
-			finding.Status, finding.Cost = Warning, "ports without a host_network get the floating address"
-			finding.Fix, finding.Where = fmt.Sprintf("host_network = %q", a.Network), "the ports of the jobs"
+			finding.Status = Warning
+			finding.Cost = "ports without a host_network get the floating address"
+			finding.Fix = fmt.Sprintf("host_network = %q", a.Network)
+			finding.Where = "the ports of the jobs"
 		}
 	}
 	return finding

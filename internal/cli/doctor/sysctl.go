@@ -59,7 +59,8 @@ func proxyARP(f *Facts) (findings []Finding) {
 			Cost: "clients learn a standby's MAC, and wait for seconds after a takeover", Fix: f.Sysctls.reset(l.Name, keys...),
 		}
 		if f.Sysctls[sysctlName("ipv4", l.Name, "forwarding")] == 0 {
-			finding.Status, finding.Found = Warning, finding.Found+" as soon as a program such as Docker turns forwarding on"
+			finding.Status = Warning
+			finding.Found += " as soon as a program such as Docker turns forwarding on"
 		}
 		findings = append(findings, finding)
 	}
@@ -77,7 +78,10 @@ func sysctls(f *Facts) (findings []Finding) {
 }
 
 func arpIgnore(s sysctlValues, l hostLink) []Finding {
-	const sameSubnet, always = 2, 8
+	const (
+		sameSubnet = 2
+		always     = 8
+	)
 	value := s.ipv4(l.Name, "arp_ignore")
 	ignored := slices.ContainsFunc(l.VIPs, func(v config.VIP) bool {
 		return v.Addr().Is4() && value == always || value == sameSubnet && v.Prefix.IsSingleIP() && l.outside4(v.Addr())
@@ -112,7 +116,8 @@ func secondaries(s sysctlValues, l hostLink) []Finding {
 }
 
 func ipv6Sysctls(s sysctlValues, l hostLink) []Finding {
-	addrs, disable := l.floating(netip.Addr.Is6), sysctlName("ipv6", l.Name, "disable_ipv6")
+	addrs := l.floating(netip.Addr.Is6)
+	disable := sysctlName("ipv6", l.Name, "disable_ipv6")
 	if len(addrs) > 0 && s[disable] != 0 {
 		return []Finding{{
 			Status: Problem, Found: "IPv6 is disabled on " + l.Name, Cost: "this host cannot bind " + list(addrs),

@@ -38,7 +38,8 @@ func nomadUpdates(f *Facts) []Finding {
 	if f.Task == nil || f.Task.updates == nil {
 		return nil
 	}
-	u, found := f.Task.updates, "the agent cannot read its allocation in Nomad"
+	u := f.Task.updates
+	found := "the agent cannot read its allocation in Nomad"
 	switch {
 	case u.HTTP, u.TaskAPI && u.version != nil && !u.version.Before(taskAPISuffices...):
 		return ok("the agent can read its allocation, so an update of the job moves no address")

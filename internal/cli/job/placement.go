@@ -103,7 +103,8 @@ func (o *Options) constraintBlocks() (blocks []constraint) {
 			for i, value := range values {
 				values[i] = regexp.QuoteMeta(value)
 			}
-			c.Operator, c.Value = "regexp", "^("+strings.Join(values, "|")+")$" // set_contains_any would split at commas
+			c.Operator = "regexp" // set_contains_any would split at commas
+			c.Value = "^(" + strings.Join(values, "|") + ")$"
 		}
 		if !slices.Contains(blocks, c) {
 			blocks = append(blocks, c)

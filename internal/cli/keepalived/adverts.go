@@ -16,12 +16,16 @@ const (
 )
 
 // The range of keepalived's advert_int.
-const minAdvertSeconds, maxAdvertSeconds = 0.01, 255
+const (
+	minAdvertSeconds = 0.01
+	maxAdvertSeconds = 255
+)
 
 // The limits of a host check. maxMisses is also that of keepalived's down_timer_adverts.
 const (
-	minMisses, maxMisses = 3, 100
-	minProbeInterval     = 5 * time.Millisecond
+	minMisses        = 3
+	maxMisses        = 100
+	minProbeInterval = 5 * time.Millisecond
 )
 
 // steadyMisses is how many probes a quick host check sends if it can, so that a few lost frames move nothing.

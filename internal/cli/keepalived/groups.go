@@ -48,7 +48,8 @@ func (g *syncGroup) join(instances map[string]*instance) (joined bool) {
 		valid := true
 		for _, name := range entry.words {
 			if i := instances[name]; i != nil && i.sync == nil {
-				i.sync, joined = g, true
+				i.sync = g
+				joined = true
 			} else {
 				valid = false
 			}
@@ -87,7 +88,8 @@ func (c *converter) units() (units []*unit) {
 		u := bySync[i.sync]
 		if u == nil || i.sync == nil {
 			u = &unit{sync: i.sync}
-			units, bySync[i.sync] = append(units, u), u
+			units = append(units, u)
+			bySync[i.sync] = u
 		}
 		u.members = append(u.members, i)
 	}
@@ -113,7 +115,8 @@ func (c *converter) unit(u *unit) (err error) {
 		}
 		i.resolve(c.strict)
 	}
-	u.election, u.check = first.election, u.hostCheck(c.version)
+	u.election = first.election
+	u.check = u.hostCheck(c.version)
 	for _, i := range u.members {
 		if !i.sameAs(u.election) {
 			i.warn(i.directive, "a group has one priority and one setting for preemption, and takes those of the instance in %s", first.at)

@@ -91,7 +91,8 @@ func (e *expander) match(dir, pattern string) (paths []string, complete bool, er
 		if err != nil {
 			return nil, false, err
 		}
-		paths, complete = append(paths, more...), complete && all
+		paths = append(paths, more...)
+		complete = complete && all
 	}
 	return paths, complete, nil
 }
@@ -105,7 +106,8 @@ func (e *expander) glob(dir, pattern string) (paths []string, complete bool, err
 	if path.IsAbs(pattern) {
 		dir = "/"
 	}
-	paths, complete = []string{dir}, true
+	paths = []string{dir}
+	complete = true
 	wild := false
 	for element := range strings.SplitSeq(path.Clean(pattern), "/") {
 		wild = wild || hasWildcard(element)
@@ -117,7 +119,8 @@ func (e *expander) glob(dir, pattern string) (paths []string, complete bool, err
 			}
 			found = append(found, children...)
 		}
-		paths, complete = found, complete && (wild || len(found) > 0)
+		paths = found
+		complete = complete && (wild || len(found) > 0)
 	}
 	slices.Sort(paths)
 	return paths, complete, nil

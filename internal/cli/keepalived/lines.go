@@ -49,7 +49,8 @@ func (e *expander) read(f *file, text string) error {
 	at := position{file: f.name}
 	for raw := range strings.Lines(text) {
 		e.lines++
-		at.line, at.order = at.line+1, e.lines
+		at.line++
+		at.order = e.lines
 		raw = strings.TrimRight(raw, "\r\n")
 		line := withoutComment(raw)
 		switch {

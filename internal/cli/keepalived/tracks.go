@@ -93,7 +93,8 @@ func defaultWeighting(block *directive) (w weighting) {
 func (u *unit) effectiveTracks() (tracks []track) {
 	hasOwner := false
 	for _, i := range u.members {
-		owner, fixed := i.priority == ownerPriority, u.sync != nil && !u.sync.weights
+		owner := i.priority == ownerPriority
+		fixed := u.sync != nil && !u.sync.weights
 		hasOwner = hasOwner || owner
 		for _, t := range i.tracks {
 			switch {

@@ -27,17 +27,22 @@ func cutBlank(text string) (word, rest string) {
 // a word, and there are no escapes. A quote without an end stays in its word.
 func fields(text string) (words []string) {
 	for text = strings.TrimLeft(text, blanks); text != ""; text = strings.TrimLeft(text, blanks) {
-		word, rest, closed := "", "", false
+		word := ""
+		rest := ""
+		closed := false
 		if text[0] == '"' {
 			word, rest, closed = strings.Cut(text[1:], `"`)
 		}
 		if !closed {
-			word, rest = text, ""
+			word = text
+			rest = ""
 			if end := strings.IndexAny(text[1:], blanks+`"`); end >= 0 {
-				word, rest = text[:end+1], text[end+1:]
+				word = text[:end+1]
+				rest = text[end+1:]
 			}
 		}
-		words, text = append(words, word), rest
+		words = append(words, word)
+		text = rest
 	}
 	return words
 }

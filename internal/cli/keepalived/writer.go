@@ -93,16 +93,19 @@ const width = 95
 
 // wrap writes a text in lines, the first of which begins with first and all others with next.
 func (w *writer) wrap(first, next, text string) {
-	line, empty := first, true
+	line := first
+	empty := true
 	for word := range strings.FieldsSeq(printable.Line(text)) {
 		if !empty && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
 			w.line(line)
-			line, empty = next, true
+			line = next
+			empty = true
 		}
 		if !empty {
 			line += " "
 		}
-		line, empty = line+word, false
+		line += word
+		empty = false
 	}
 	w.line(strings.TrimRight(line, " "))
 }

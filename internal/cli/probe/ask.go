@@ -75,7 +75,8 @@ func (a *Asker) Ask(ctx context.Context, targets []Target) []Found {
 			f.Err = err
 			continue
 		}
-		f.Interface, f.MAC = ifi.Name, ifi.HardwareAddr
+		f.Interface = ifi.Name
+		f.MAC = ifi.HardwareAddr
 		probes.Go(func() { f.Err = a.ask(ctx, f, ifi.Index, wire) })
 	}
 	probes.Wait()

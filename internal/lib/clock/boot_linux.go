@@ -21,7 +21,9 @@ func read(clock int32) time.Duration {
 // Suspended returns for how long the machine has been suspended since the boot, within a millisecond.
 func Suspended() time.Duration {
 	for {
-		before, awake, after := Boot(), read(unix.CLOCK_MONOTONIC), Boot()
+		before := Boot()
+		awake := read(unix.CLOCK_MONOTONIC)
+		after := Boot()
 		if after-before < time.Millisecond { // else the thread was paused in between
 			return max(before-awake, 0)
 		}

@@ -42,7 +42,8 @@ func Invisible(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf
 func ConsulAddressHint(address string) string {
 	scheme, rest, ok := strings.Cut(address, "://")
 	if !ok {
-		scheme, rest = "http", address
+		scheme = "http"
+		rest = address
 	}
 	u, err := url.Parse("http://" + rest)
 	switch {

@@ -10,11 +10,13 @@ import (
 // MayPreempt reports whether a member has preempt for an address, or has too many exceptions to tell.
 func MayPreempt(keys *kv.State, node, vip string) bool {
 	d := keys.Members[node].Description
-	key, block := "preempt", vip
+	key := "preempt"
+	block := vip
 	if addr, err := netip.ParseAddr(vip); err == nil && keys.Service(vip) != "" {
 		for _, p := range d.Pools.Defined {
 			if p.Contains(addr) {
-				key, block = poolScope+"preempt", p.Name
+				key = poolScope + "preempt"
+				block = p.Name
 			}
 		}
 	}

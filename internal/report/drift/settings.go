@@ -82,8 +82,11 @@ func Private(cfg *config.Config) Settings {
 		{"announce", func(v *config.VIP) string { return fmt.Sprint(v.Announce.Interval, v.Announce.Jitter) }},
 		{"host_check.witnesses", func(v *config.VIP) string { return fmt.Sprint(v.Witnesses) }},
 	})
-	s["log_level"], s["log_json"], s["node_name"] = cfg.LogLevel.String(), fmt.Sprint(cfg.LogJSON), cfg.NodeName
-	s["http"], s["service"] = fmt.Sprint(cfg.HTTP), cfg.Consul.Service
+	s["log_level"] = cfg.LogLevel.String()
+	s["log_json"] = fmt.Sprint(cfg.LogJSON)
+	s["node_name"] = cfg.NodeName
+	s["http"] = fmt.Sprint(cfg.HTTP)
+	s["service"] = cfg.Consul.Service
 	maps.Copy(s, Own(cfg))
 	// These lists are part of the form: a new field of a block follows them, and only if it is set.
 	for _, c := range cfg.Required() {
@@ -162,7 +165,9 @@ func (s Settings) add(cfg *config.Config, keys []blockKey) {
 
 // summary returns the value that a key has in most blocks, and then the exceptions: "8, but 0 for 10.77.0.101".
 func summary(blocks []block, key blockKey) string {
-	values, count, usual := make([]string, len(blocks)), map[string]int{}, ""
+	values := make([]string, len(blocks))
+	count := map[string]int{}
+	usual := ""
 	for i, b := range blocks {
 		values[i] = key.value(b.VIP)
 		if values[i] == "" {

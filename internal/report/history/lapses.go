@@ -77,7 +77,8 @@ func (ls *lapses) note(b *batch, now time.Time) (added bool, next time.Duration)
 			like.Detail = detailLapsedBefore
 		}
 		b.add(like, particulars{addr: addr, index: l.index}, l.since)
-		l.noted, added = true, true
+		l.noted = true
+		added = true
 		ls.free[name] = l
 	}
 	return added, 0

@@ -27,7 +27,8 @@ func (s *Snapshot) AddGroups() {
 		g := Group{Name: name, Addresses: addresses[name], Owners: []string{}}
 		if s.Keys != nil {
 			published, _ := s.Keys.Group(name)
-			g.Owners, g.Disagreement = append(g.Owners, s.Keys.Owners(published)...), published.Disagreement
+			g.Owners = append(g.Owners, s.Keys.Owners(published)...)
+			g.Disagreement = published.Disagreement
 		}
 		s.Groups = append(s.Groups, g)
 	}

@@ -75,7 +75,8 @@ func (l *limitedListener) makeRoom() (wait time.Duration) {
 	wait = math.MaxInt64
 	for c, since := range l.open {
 		if left := l.limits.grace - time.Since(since); !since.IsZero() && left < wait {
-			oldest, wait = c, left
+			oldest = c
+			wait = left
 		}
 	}
 	if wait <= 0 {

@@ -21,7 +21,8 @@ func OpenLog(stderr io.Writer, level hclog.Level, json bool) (log hclog.Logger, 
 	q := startLogQueue(stderr, func(lines int64) { log.Warn("log lines were lost, the log could not be written", "lines", lines) })
 	options := hclog.LoggerOptions{Level: level, JSONFormat: json, Output: q}
 	if journaled() {
-		options.Output, options.DisableTime = logLines{q}, !json // the journal has the time
+		options.Output = logLines{q}
+		options.DisableTime = !json // the journal has the time
 	}
 	log = hclog.New(&options)
 	return log, q, func() {

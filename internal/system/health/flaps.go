@@ -34,7 +34,8 @@ func (c changes) after(result bool, now time.Time) changes {
 	}
 	if result != c.result {
 		copy(c.latest[1:], c.latest[:])
-		c.result, c.latest[0] = result, now
+		c.result = result
+		c.latest[0] = now
 		c.flapping = c.flapping || now.Sub(c.latest[flapThreshold]) < flapWindow
 	}
 	return c

@@ -17,7 +17,8 @@ const (
 // processChecker searches the file system /proc for a process. It tries the last match first, so it reads
 // a single file while that process runs.
 func processChecker(proc fs.FS, name string) checker {
-	comm, pid := name[:min(len(name), commLength)], "1"
+	comm := name[:min(len(name), commLength)]
+	pid := "1"
 	return func(ctx context.Context) error {
 		if isRunning(proc, pid, comm) {
 			return nil

@@ -31,7 +31,8 @@ type siteClient struct {
 // A server logs each such detour, so a header that has worked comes first. Only a certificate for other names leads back to
 // the URL's host. After any other failure the site is down, and that host could reach another one.
 func (c *siteClient) get(req *http.Request) (*http.Response, error) {
-	host, site := req.URL.Hostname(), (&url.URL{Host: req.Host}).Hostname()
+	host := req.URL.Hostname()
+	site := (&url.URL{Host: req.Host}).Hostname()
 	switch {
 	case site == host || site == "":
 		return c.getAs(req, host)

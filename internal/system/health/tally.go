@@ -24,7 +24,8 @@ func (t *tally) add(ok bool) {
 		threshold = t.fall
 	}
 	if t.streak >= threshold {
-		t.fit, t.streak = ok, 0
+		t.fit = ok
+		t.streak = 0
 	}
 }
 

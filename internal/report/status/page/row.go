@@ -90,12 +90,22 @@ func withLocal(a Address, here *status.Address, l *status.Snapshot) Address {
 	case here == nil:
 	case here.Unlocked() != "":
 		if a.Node != l.Node {
-			a.Interface, a.MAC, a.Since = "", "", time.Time{}
+			a.Interface = ""
+			a.MAC = ""
+			a.Since = time.Time{}
 		}
-		a.State, a.Node, a.Note, a.Problem = "kept", l.Node, here.Unlocked(), true
+		a.State = "kept"
+		a.Node = l.Node
+		a.Note = here.Unlocked()
+		a.Problem = true
 	case a.Node == l.Node && !here.Serving && (outdated(l) || l.Consul.Session == ""):
-		a.State, a.Node, a.Interface, a.MAC, a.Since = kv.StatusUnknown, "", "", "", time.Time{}
-		a.Note, a.Problem = "this host has unbound it, and cannot see whether another one serves it", true
+		a.State = kv.StatusUnknown
+		a.Node = ""
+		a.Interface = ""
+		a.MAC = ""
+		a.Since = time.Time{}
+		a.Note = "this host has unbound it, and cannot see whether another one serves it"
+		a.Problem = true
 	}
 	return a
 }
@@ -104,7 +114,9 @@ func withLocal(a Address, here *status.Address, l *status.Snapshot) Address {
 func newRow(a Address, here *status.Address) row {
 	r := row{ID: idOf(a.VIP), Address: a}
 	if here != nil {
-		r.Here, r.Waiting, r.Failing = here.State, here.Waiting, here.Failing
+		r.Here = here.State
+		r.Waiting = here.Waiting
+		r.Failing = here.Failing
 		r.Problem = r.Problem || r.Waiting != "" || r.Failing != ""
 	}
 	r.More = max(len(a.Members)-shownMembers, 0)
