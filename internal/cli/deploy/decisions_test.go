@@ -226,3 +226,23 @@ func TestWhyAnAgentIsNotReady(t *testing.T) {
 		assert.EqualError(t, tt.why(tt.log), tt.want)
 	}
 }
+
+func TestWayBack(t *testing.T) {
+	fallback := &api.Job{Version: new(uint64(3))}
+	for name, test := range map[string]struct {
+		current  change
+		held     bool
+		fallback *api.Job
+		want     wayBack
+	}{
+		"a bad update":                 {change{version: 4}, true, fallback, revertToFallback},
+		"a bad first version":          {change{version: 0}, true, nil, noFallback},
+		"an unchanged job":             {change{version: 4}, false, fallback, nothingChanged},
+		"an unchanged first version":   {change{version: 0}, false, nil, nothingChanged},
+		"the fallback runs already":    {change{version: 3}, true, fallback, nothingChanged},
+		"reverted by Nomad":            {change{version: 5, byNomad: errStalled}, true, fallback, followNomad},
+		"replaced by another operator": {change{version: 5, byOthers: true}, true, fallback, leaveToOthers},
+	} {
+		assert.Equal(t, test.want, wayBackFrom(test.current, test.held, test.fallback), name)
+	}
+}

@@ -16,6 +16,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/hashicorp/nomad/api"
+
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 )
@@ -157,21 +159,22 @@ func (u *Update) revert(ctx context.Context, failed *rollout, why error) error {
 		current, err = u.Nomad.changeSince(ctx, failed.index)
 		return err == nil
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("%w\n%s: %w", why, notReverted, err)
-	case current.byOthers:
+	}
+	switch wayBackFrom(current, failed.held, before.fallback) {
+	case leaveToOthers:
 		return fmt.Errorf("%w, so this update ends here", errReplaced)
-	case current.byNomad != nil:
+	case followNomad:
 		if errors.Is(why, errReplaced) {
 			why = current.byNomad
 		}
 		u.say("Nomad has reverted the job, because %v", why)
-	case !failed.held, before.fallback != nil && *before.fallback.Version == current.version: // this run has changed nothing
+	case nothingChanged:
 		return why
-	case before.fallback == nil:
+	case noFallback:
 		return fmt.Errorf("%w\nThe job is not reverted, because no earlier version of it has worked", withWayOut(why))
-	default:
+	case revertToFallback:
 		u.say("Reverting to version %d, because %v", *before.fallback.Version, why)
 		if current.index, err = u.Nomad.revert(ctx, current.version, *before.fallback.Version); err != nil {
 			return fmt.Errorf("%w\n%s: %w", why, notReverted, err)
@@ -191,6 +194,34 @@ func (u *Update) revert(ctx context.Context, failed *rollout, why error) error {
 		return fmt.Errorf("the job is reverted, because %w\nBut not all hosts are back, so the cause may lie outside the job:\n%w", why, missing)
 	}
 	return fmt.Errorf("the job is reverted, because %w", withWayOut(why))
+}
+
+// wayBack is what is left to do after an update has failed.
+type wayBack int
+
+const (
+	revertToFallback wayBack = iota
+	followNomad              // Nomad has reverted the job by itself
+	leaveToOthers            // somebody else has changed or stopped the job
+	nothingChanged           // the job is as it was before this run
+	noFallback               // no earlier version has worked
+)
+
+// wayBackFrom decides how a failed update ends. held says that the update has run a held copy. fallback may be nil.
+func wayBackFrom(current change, held bool, fallback *api.Job) wayBack {
+	switch {
+	case current.byOthers:
+		return leaveToOthers
+	case current.byNomad != nil:
+		return followNomad
+	case !held:
+		return nothingChanged
+	case fallback == nil:
+		return noFallback
+	case *fallback.Version == current.version:
+		return nothingChanged
+	}
+	return revertToFallback
 }
 
 const notReverted = "The job could not be reverted, so run the command again with the previous configuration"

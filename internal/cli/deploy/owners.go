@@ -43,6 +43,7 @@ func (u *Update) owners(ctx context.Context, before *survey) (ownership, error) 
 	}
 	o := ownership{served: map[string][]string{}}
 	catalog := newCatalog(u.Consul)
+	allAbandoned := before.allAbandoned()
 	var lost []loss
 	for _, w := range wanted(u.Config, before.keys, keys) {
 		if hasFitOwner(keys, w.name) {
@@ -58,9 +59,9 @@ func (u *Update) owners(ctx context.Context, before *survey) (ownership, error) 
 		case w.service != "" && hosts == nil: // its team has stopped the service
 		case hasFitOwner(before.keys, w.name):
 			lost = append(lost, l)
-		case len(before.keys.Interests(w.name)) == 0, before.allAbandoned() && before.fallback == nil:
+		case len(before.keys.Interests(w.name)) == 0, allAbandoned && before.fallback == nil:
 			o.ownerlessAdded = append(o.ownerlessAdded, l)
-		case before.allAbandoned(): // that update may have cost it its owner
+		case allAbandoned: // that update may have cost it its owner
 			lost = append(lost, l)
 		default:
 			o.ownerlessBefore = append(o.ownerlessBefore, l)
