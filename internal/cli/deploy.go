@@ -47,10 +47,8 @@ type deployFlags struct {
 }
 
 func newDeployFlags(out io.Writer) *deployFlags {
-	f := &deployFlags{operatorFlags: newOperatorFlags("deploy", out)}
-	// Without -prefix and -timeout: the configuration has the prefix, and its checks decide the times.
-	f.FlagSet = flagSet("deploy", out)
-	f.consul.Register(f.FlagSet)
+	// The configuration has the prefix, and its checks decide the times.
+	f := &deployFlags{operatorFlags: newConnectionFlags("deploy", out)}
 	f.job = addJobFlags(f.FlagSet)
 	f.Lookup("nomad-version").Usage = "Nomad's `version`, such as 1.10 (default: that of its oldest server)"
 	f.Lookup("max-parallel").Usage += ", and that a bad update reaches"
