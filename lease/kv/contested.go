@@ -8,12 +8,12 @@ const contestedBackoffLimit = time.Minute
 // Contested describes a stranger: a station that had a lock's address, and is not one of the
 // agents. It stays in the records of the lock for some minutes.
 type Contested struct {
-	MAC string `json:"mac"` // of the stranger
-	By  string `json:"by"`  // the node that met it last
+	MAC string `json:"mac"` // the stranger's MAC
+	By  string `json:"by"`  // the node that met the stranger last
 	// Tries counts the encounters after the first.
 	Tries int       `json:"tries"`
-	Since time.Time `json:"since"` // when it was met first
-	At    time.Time `json:"at"`    // when it was met last
+	Since time.Time `json:"since"` // the first encounter
+	At    time.Time `json:"at"`    // the latest encounter
 }
 
 // Backoff is for how long every agent leaves the lock alone after it has seen

@@ -16,8 +16,8 @@ const (
 // ErrCrashLoop is why a process in a crash loop adopts nothing.
 var ErrCrashLoop = errors.New("the process keeps crashing")
 
-// AddAdoption returns the recent ones of some adoptions, with another one at the time now. Times are milliseconds since the boot.
-// A planned restart clears the count.
+// AddAdoption adds an adoption at the time now to a list of adoptions, and drops the adoptions that are older than a minute.
+// The list's times are milliseconds since the boot. A planned restart drops all earlier adoptions.
 func AddAdoption(adoptions []int64, now time.Duration, planned bool) []int64 {
 	recent := slices.DeleteFunc(slices.Clone(adoptions), func(at int64) bool {
 		age := now - time.Duration(at)*time.Millisecond

@@ -12,23 +12,24 @@ import (
 
 // Description is the host of a member, as its member key describes it.
 //
-// A value in settings is text: the value of most addresses, and then the exceptions, of which a digest replaces all but the
-// first. own_settings has only digests.
+// Each value in Settings is text: first the value that most addresses have, and then the exceptions. Only the first exception
+// is written out, and a digest replaces the others. OwnSettings has only digests.
 type Description struct {
 	Links      []DescribedLink `json:"links,omitempty"`
 	Pools      Pools           `json:"pools,omitzero"`
 	MaxARPRate int             `json:"max_arp_rate,omitempty"`
-	// Settings are those that should be the same on all hosts: see package drift.
+	// Settings are the settings that should be the same on all hosts: see package drift.
 	Settings map[string]string `json:"settings,omitempty"`
 	// DroppedProbes are the first few owners that do not answer this host's probes.
 	DroppedProbes []Probes `json:"dropped_probes,omitempty"`
 	// Unreachable are the first few addresses for which their owners do not answer this host.
 	Unreachable []Unreachable `json:"unreachable,omitempty"`
-	// OwnSettings may differ between hosts: see drift.Own.
+	// OwnSettings are the settings that may differ between hosts: see drift.Own.
 	OwnSettings map[string]string `json:"own_settings,omitempty"`
 	// ReloadRefused says that the last reload has failed. The error stays on the host, because it may quote a secret.
 	ReloadRefused bool `json:"reload_refused,omitempty"`
-	// RefusedServices are the services of required checks that its ACL token may not read. Each such check keeps its last result.
+	// RefusedServices are the services of required checks that the member's ACL token may not read. The check of a refused
+	// service keeps its last result.
 	RefusedServices []string `json:"refused_services,omitempty"`
 }
 
@@ -44,9 +45,9 @@ func (d Description) Refusal() string {
 type DescribedLink struct {
 	Interface string         `json:"interface"`
 	MACs      []string       `json:"macs"`
-	Addrs     []netip.Prefix `json:"addrs,omitempty"` // the host's own
+	Addrs     []netip.Prefix `json:"addrs,omitempty"` // the host's own addresses
 	LinkLocal netip.Addr     `json:"link_local,omitzero"`
-	// Gateway and Gateway6 are those of its default routes. Only doctor reads them.
+	// Gateway and Gateway6 are the gateways of the link's default routes. Only doctor reads them.
 	Gateway  netip.Addr `json:"gateway,omitzero"`
 	Gateway6 netip.Addr `json:"gateway6,omitzero"`
 }
@@ -60,12 +61,12 @@ const (
 // Probes says what becomes of a host's probes to an owner that answers its pings.
 type Probes struct {
 	Owner     string     `json:"owner"`
-	Interface string     `json:"interface"` // of the host that has sent them
+	Interface string     `json:"interface"` // the interface of the host that has sent the probes
 	VIP       netip.Addr `json:"vip"`
-	Dropped   []string   `json:"dropped"` // the kinds that get no answer
+	Dropped   []string   `json:"dropped"` // the kinds of probe that get no answer
 }
 
-// Kinds names the kinds that are dropped.
+// Kinds names the kinds of probe that are dropped, for people.
 func (p Probes) Kinds() string { return strings.Join(p.Dropped, " and ") }
 
 // Fault describes probes that are dropped.
@@ -81,7 +82,7 @@ func (p Probes) Cost() string {
 	return "a takeover does not find another machine that has the address"
 }
 
-// Unreachable is an address for which its owner does not answer, although it does for its own.
+// Unreachable is a virtual IP for which its owner does not answer, although the owner answers for its own address.
 type Unreachable struct {
 	VIP   netip.Addr `json:"vip"`
 	Owner string     `json:"owner"`
@@ -97,7 +98,8 @@ func (u Unreachable) String() string {
 	return fmt.Sprintf("%s holds %s, but does not answer for it: %s", u.Owner, u.VIP, u.Cause())
 }
 
-// same compares the encodings, in which a nil list and an empty one are alike.
+// same reports whether two descriptions say the same. It compares their encodings, in which a nil list and an empty list are
+// alike.
 func (d Description) same(o Description) bool {
 	a, _ := json.Marshal(d)
 	b, _ := json.Marshal(o)

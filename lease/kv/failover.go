@@ -19,7 +19,7 @@ func (s *State) NoFailover(lock string) error {
 	return nil
 }
 
-// MayStandIn reports whether any member, also a former one, would take a lock's address over without Consul.
+// MayStandIn reports whether any member or former member would take a lock's address over without Consul.
 func (s *State) MayStandIn(lock string) bool {
 	for _, m := range s.Members {
 		if m.failsOver(lock) && m.FailoverOff == "" {
@@ -39,7 +39,7 @@ func (m Member) failsOver(lock string) bool {
 	return found
 }
 
-// failoverRemark tells people why the mode has no effect although a member asks for it.
+// failoverRemark tells people why on_outage = "failover" has no effect although a member asks for it.
 func (s *State) failoverRemark(lock string) string {
 	if !slices.ContainsFunc(s.Interests(lock), func(i Interest) bool { return s.Members[i.Node].failsOver(lock) }) {
 		return ""
@@ -50,8 +50,8 @@ func (s *State) failoverRemark(lock string) string {
 	return ""
 }
 
-// Ahead returns how many members would get a lock before node, not counting those that are gone. The order is that of
-// a steal, so the lock's holder is not in line. For a node that is not in line, all members count.
+// Ahead returns how many members would get a lock before node, not counting the members that are gone. The order is the same as
+// for a steal, so the lock's holder is not in line. If node itself is not in line, all members count.
 func (s *State) Ahead(lock, node string, gone func(node string) bool) (ahead int) {
 	_, holder := s.Owner(lock)
 	for c := range s.Line(lock, holder) {

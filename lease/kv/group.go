@@ -10,19 +10,19 @@ import (
 // Group is a set of locks that members want on one node. See [Member.Groups].
 type Group struct {
 	Name string
-	// Locks are ordered by address. They are those of all definitions, if members disagree. Callers
-	// share the slice and must not change it.
+	// Locks are ordered by address. If members disagree, the list has the locks of all their definitions. Callers share the
+	// slice and must not change it.
 	Locks []string
-	// Disagreement tells people how the members disagree about the group, or is empty. While they
-	// do, its locks are ranked one by one. A member without any of the locks has no opinion.
+	// Disagreement tells people how the members disagree about the group, or is empty. While the members disagree, the group's
+	// locks are ranked one by one. A member without any of the locks has no opinion.
 	Disagreement string
 }
 
 // groups are what the member keys say about groups. The zero value has none.
 type groups struct {
 	byName   map[string]*Group
-	of       map[string]*Group // by lock; of several, the agreed one or else the first by name
-	disputed bool              // the members disagree about at least one
+	of       map[string]*Group // by lock; of several groups, the agreed group or else the first by name
+	disputed bool              // the members disagree about at least one group
 }
 
 func newGroups(members map[string]Member) groups {
@@ -134,7 +134,7 @@ func (s *State) Together(lock string) []string {
 	return []string{lock}
 }
 
-// Owners returns the nodes that hold locks of a group, by name. With more than one, it is apart.
+// Owners returns the nodes that hold locks of a group, by name. With more than one node, the group is apart.
 func (s *State) Owners(g Group) []string {
 	var nodes []string
 	for _, lock := range g.Locks {
@@ -156,8 +156,8 @@ func (s *State) pinnedNodes(g *Group) (nodes []string) {
 	return nodes
 }
 
-// findGroupPins notes the node to which each group is pinned: that of its lowest pinned lock. A
-// pin to nobody concerns only its own lock.
+// findGroupPins notes the node to which each group is pinned, which is the pin of the group's lowest pinned address. A pin to
+// nobody concerns only its own lock.
 func (s *State) findGroupPins() {
 	s.groupPins = map[*Group]string{}
 	for lock, pin := range s.Pins {

@@ -2,8 +2,8 @@ package kv
 
 import "strings"
 
-// The keys below the prefix: each lock has a folder of its name, and two more
-// folders have one key for each node.
+// The names of the keys below the prefix. Each lock has a folder with the lock's name. The folders membersDir and drainDir have
+// one key for each node.
 const (
 	lockBase    = ".lock"
 	pinBase     = "pin"
@@ -45,8 +45,8 @@ func (k Keys) Drain(node string) string { return k.key(drainDir, node) }
 
 func (k Keys) key(dir, base string) string { return k.prefix + "/" + dir + "/" + base }
 
-// split returns the folder and the base of a key below the prefix. Deeper keys are those of others,
-// perhaps of agents with a longer prefix.
+// split returns the folder and the base of a key below the prefix. ok is false for a deeper key, which belongs to somebody
+// else, perhaps to agents with a longer prefix.
 func (k Keys) split(key string) (dir, base string, ok bool) {
 	dir, base, ok = strings.Cut(strings.TrimPrefix(key, k.Folder()), "/")
 	return dir, base, ok && !strings.Contains(base, "/")

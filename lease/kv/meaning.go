@@ -5,8 +5,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
-// Meaning is what a reason in a member's key means to programs, so that none has to read the sentence. An error keeps
-// its meaning when it is wrapped. The zero Meaning is that of a reason which is only shown.
+// Meaning is what a reason in a member's key means to programs, so that no program has to read the sentence. An error keeps its
+// meaning when it is wrapped. A reason that is only shown to people has the zero Meaning.
 type Meaning struct {
 	Kind Kind `json:"kind"`
 	// Check is the name of a required check; it is empty for the service of a pool. Result is what the check has found, for people.
@@ -34,7 +34,8 @@ const (
 
 // Wrap gives err the meaning m, and keeps its text. err must not be nil.
 func (m Meaning) Wrap(err error) error {
-	// As they will be read back from Consul; otherwise the member would rewrite its key for ever.
+	// Clean the texts as parsing will clean them. Otherwise the key in Consul would always seem to differ, and the member would
+	// rewrite it for ever.
 	m.Check, m.Result, m.Interface = printable.Line(m.Check), printable.Line(m.Result), printable.Line(m.Interface)
 	return cause.Tag(err, m)
 }

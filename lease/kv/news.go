@@ -6,12 +6,12 @@ import "maps"
 type News struct {
 	// All says that every lock is concerned: the members, the drains, the History or the ACL filter have changed.
 	All bool
-	// Locks are those whose key, pin or release request has changed, and the rest of their groups. It is empty with All.
+	// Locks are the locks whose key, pin or release request has changed, and the rest of their groups. It is empty with All.
 	Locks []string
 }
 
-// Since returns what is different in s compared with before, which may be nil. A change of one lock
-// also shifts the members' shares, and so the ranking of others; that is not reported.
+// Since returns what is different in s compared with before, which may be nil. A change of one lock also shifts the members'
+// shares, and so the ranking of other locks. Since does not report these other locks.
 func (s *State) Since(before *State) News {
 	switch {
 	case s == before:

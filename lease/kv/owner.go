@@ -7,7 +7,8 @@ import (
 
 // Owner describes the holder of a lock. Its fields are fields of the record.
 type Owner struct {
-	// Interface has the address. The successor sends ready to MAC, and expects released from it.
+	// Interface is the owner's interface that has the address. The successor sends the ready frame to MAC, and expects the
+	// released frame from MAC.
 	Interface string `json:"interface,omitempty"`
 	MAC       string `json:"mac,omitempty"`
 	// MACs are the host's other MACs from which the kernel may answer.
@@ -15,7 +16,7 @@ type Owner struct {
 	// Host is the host's own address on the interface, in the subnet of the VIP if there is one. A kernel
 	// answers requests in order, so an answer for Host and none for the VIP proves the release.
 	Host string `json:"host,omitempty"`
-	// Under Nomad: the allocation and the job that the instance runs as.
+	// AllocID and Job name the Nomad allocation and job in which the owner runs, if any.
 	AllocID string `json:"alloc_id,omitempty"`
 	Job     string `json:"job,omitempty"`
 }

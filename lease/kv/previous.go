@@ -10,14 +10,14 @@ import (
 // PreviousOwners are the hosts whose kernels may still have an address. An entry without a
 // node is an unknown host.
 type PreviousOwners struct {
-	// Unproved may be serving. The next owner needs a proof of their release before it binds.
+	// Unproved are the owners that may be serving. The next owner needs a proof of their release before it binds.
 	Unproved []Before
-	// Silent did not answer when a later owner probed them, and may come back with the address.
-	// They delay no successor as long as an owner announces the address.
+	// Silent are the owners that did not answer when a later owner probed them, and may come back with the address. They delay
+	// no successor as long as an owner announces the address.
 	Silent []Before
 }
 
-// All returns both kinds, each owner once.
+// All returns the unproved and the silent owners, each owner once.
 func (p PreviousOwners) All() (all []Before) {
 	seen := map[Before]bool{} // a record that somebody else has written may name thousands
 	for _, b := range slices.Concat(p.Unproved, p.Silent) {
@@ -40,8 +40,8 @@ func (p PreviousOwners) Without(node string) PreviousOwners {
 // including r's own owner.
 func (r Record) PreviousOwners() PreviousOwners { return PreviousOwners{r.MayAnswer(), r.Silent} }
 
-// MayAnswer lists the previous owners that are not silent: see [PreviousOwners]. A record that
-// proves nothing yields an entry without a node.
+// MayAnswer lists the previous owners whose release the next owner must prove: the Unproved of [PreviousOwners]. If the record
+// leaves open who had the address, the list has an entry without a node.
 func (r Record) MayAnswer() []Before {
 	var own []Before
 	switch {
@@ -68,8 +68,8 @@ func (r Record) Next(next Record, p PreviousOwners) Record {
 	return next
 }
 
-// Orphaned is what a new owner must assume if it finds r without a session: the successor of a
-// handover may have served, and died before it could write that.
+// Orphaned returns the record that a new owner must assume if it finds r without a session. The successor in a handover may
+// have served the address, and died before it could write a record of its own.
 func (r Record) Orphaned() Record {
 	if r.State != RecordHandover {
 		return r
@@ -118,10 +118,10 @@ func (r Record) Unserved() Record {
 type Before struct {
 	Node string `json:"node,omitempty"`
 	Owner
-	TTL  string `json:"ttl,omitempty"`  // of its session
-	Keep string `json:"keep,omitempty"` // see [Record].Keep
-	// Lapsed says that the address's lifetime has ended since the owner fell silent. Only a running process can
-	// still have the address, and that one unbinds it when it hears another owner.
+	TTL  string `json:"ttl,omitempty"`  // the TTL of the owner's session
+	Keep string `json:"keep,omitempty"` // the nonce of a hold whose owner may serve without the lock; see [Record].Keep
+	// Lapsed says that the address's lifetime has ended since the owner fell silent. Only a host with a running agent can still
+	// have the address, and the agent unbinds the address when it hears another owner.
 	Lapsed bool `json:"lapsed,omitempty"`
 }
 

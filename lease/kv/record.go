@@ -37,7 +37,7 @@ const (
 // `consul kv get` for the owner of an address.
 type Record struct {
 	State RecordState `json:"state"`
-	From  string      `json:"from,omitempty"` // RecordHandover: the node that transfers, which Owner describes
+	From  string      `json:"from,omitempty"` // in a RecordHandover, the node that transfers the lock; Owner describes it
 	Node  string      `json:"node"`
 	Owner
 	Since *time.Time `json:"since,omitempty"`
@@ -52,23 +52,21 @@ type Record struct {
 	// A RecordHeld that is left of an unfinished handover has only a Reason.
 	At     *time.Time `json:"at,omitempty"`
 	Reason string     `json:"reason,omitempty"`
-	// Cause and Fact are Reason for programs. Cause is one of the words in "consul-vip help history".
+	// Cause and Fact say for programs what Reason says for people. Cause is one of the words in "consul-vip help history".
 	Cause string     `json:"cause,omitempty"`
 	Fact  cause.Fact `json:"fact,omitempty"`
-	// Before are the owners before this one whose kernel may still have the address.
-	// An owner clears it after it has bound the address itself. An entry without a node is an unknown host.
+	// Before lists the earlier owners whose kernels may still have the address. An owner clears the list after it has bound the
+	// address itself. An entry without a node is an unknown host.
 	Before []Before `json:"before,omitempty"`
-	// Silent, in a RecordHandover or a RecordHeld, are previous owners that never answered and whose
-	// lifetime of the address may not have ended. Unlike Before, they delay no successor.
-	// An entry stays for its TTL, and a keeper's until that host rejoins. It is marked as lapsed once the
-	// lifetime has ended. After a proof, an unknown host counts as silent. The entries move to Before if
-	// the lock leaves without a handover.
+	// Silent, in a RecordHandover or a RecordHeld, lists previous owners that never answered, and in whose kernels the
+	// address's lifetime may not have ended. Unlike the owners in Before, they delay no successor. An entry stays for its TTL,
+	// and a keeper's entry stays until the keeper's host rejoins. An entry is marked as lapsed once the lifetime has ended.
+	// After a proof, an unknown host counts as silent. The entries move to Before if the lock leaves without a handover.
 	Silent []Before `json:"silent,omitempty"`
 	// Contested describes a stranger that had the address in the last minutes.
 	Contested *Contested `json:"contested,omitempty"`
-	// Hops counts how often a RecordHandover was forwarded since the owner From wrote
-	// it, by members that could not take the lock. A RecordReleased that is left of such a
-	// handover keeps the count, because its Node may only have returned the lock.
+	// Hops counts how often members that could not take the lock have forwarded a RecordHandover since the owner From wrote it.
+	// A RecordReleased that remains of a forwarded handover keeps the count, because its Node may only have returned the lock.
 	Hops int `json:"hops,omitempty"`
 	// Nonce is in every RecordHandover whose owner From still serves. The ready and released
 	// frames repeat it, so that no other frame passes for them. It has 12 hexadecimal digits.
@@ -79,21 +77,21 @@ type Record struct {
 	// Consul does not answer. It identifies the hold, like a Nonce: the owner gives way to a ready
 	// frame that carries it.
 	Keep string `json:"keep,omitempty"`
-	// TookFrom is the node from which the owner of a RecordHeld has stolen the lock, because
-	// its host did not answer on the wire. Reason is ReasonHostDead then.
+	// TookFrom is the node from which the owner of a RecordHeld has stolen the lock, because its host did not answer on the
+	// wire. With TookFrom, Reason is ReasonHostDead.
 	TookFrom string `json:"took_from,omitempty"`
-	// Unheard is a member that may be dead. The records of all later owners carry it;
-	// nil: there is none.
+	// Unheard names a member that may be dead, or is nil. The records of all later owners carry it.
 	Unheard *Unheard `json:"unheard,omitempty"`
 	// Unbound says that the owner did not bind the address, so it cannot tell whether a kernel
 	// still has it, for example from before a change of the configuration.
 	Unbound bool `json:"unbound,omitempty"`
 	// Attaching, in a RecordHeld, says that a hook has to attach the address to the owner, and has not succeeded yet.
 	Attaching bool `json:"attaching,omitempty"`
-	// Service is the service for which the lock is held, or was held last; empty: none.
+	// Service is the service for which the lock is held, or was held last. It is empty if the lock is for no service.
 	Service string `json:"service,omitempty"`
-	// GivenBack is when a node found that Service had left it, and so that the free lock is no longer reserved. It says
-	// nothing about who may still have the address. A RecordReleased whose Cause is cause.ServiceLeft needs none.
+	// GivenBack is when a node found that Service had left the node. From that time on, the free lock is not reserved for the
+	// service. The field says nothing about who may still have the address. A RecordReleased whose Cause is cause.ServiceLeft
+	// needs no GivenBack.
 	GivenBack *time.Time `json:"given_back,omitempty"`
 	// Moved, in a RecordHeld, tells how the lock came to its owner.
 	Moved *Moved `json:"moved,omitempty"`
@@ -101,15 +99,15 @@ type Record struct {
 
 // Moved tells how a lock came to its owner.
 type Moved struct {
-	// From is the node that had the lock before; empty: there was none, or its record does
-	// not tell. Reason is why that node has it no more, for people, and Cause and Fact are as in a Record.
+	// From is the node that had the lock before. It is empty if no node had the lock, or the record did not name the node.
+	// Reason tells people why the node lost the lock, and Cause and Fact are as in a Record.
 	From   string     `json:"from,omitempty"`
 	Reason string     `json:"reason,omitempty"`
 	Cause  string     `json:"cause,omitempty"`
 	Fact   cause.Fact `json:"fact,omitempty"`
-	// Took is how long the takeover took in milliseconds: from when the owner acquired the
-	// lock, or last heard the dead host from which it took it, until the address was bound.
-	// 0: unknown, because the record was not rewritten after the bind.
+	// Took is how long the takeover took in milliseconds, until the address was bound. The time counts from when the owner
+	// acquired the lock or, in a steal, from when it last heard the dead host. Took is 0 if the record was not rewritten after
+	// the bind.
 	Took float64 `json:"took_ms,omitempty"`
 }
 
@@ -124,8 +122,8 @@ func (r *Record) Explain(reason error) {
 	r.Reason, r.Cause, r.Fact = reason.Error(), string(cause.Of(reason)), cause.FactOf(reason)
 }
 
-// crashed reports whether the record of a free lock gives no reason why its owner has left.
-// With TookFrom, Reason is why that owner got the lock.
+// crashed reports whether the record of a free lock gives no reason why its owner has left. The Reason of a steal does not
+// count, because it says why the owner got the lock.
 func (r Record) crashed() bool {
 	return r.State == RecordHeld && (r.Reason == "" || (r.At == nil && r.TookFrom != ""))
 }
@@ -147,11 +145,11 @@ func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
 	return m
 }
 
-// Unheard is a member whose host did not answer on the wire. A live member rewrites its key
-// as soon as it sees such a record, so it may be dead for as long as its key is unchanged.
+// Unheard names a member whose host did not answer on the wire. A live member rewrites its key as soon as a record names it as
+// unheard. So the member may be dead for as long as its key is unchanged.
 type Unheard struct {
 	Node   string `json:"node"`
-	Member uint64 `json:"member"` // the ModifyIndex of its member key then
+	Member uint64 `json:"member"` // the ModifyIndex of the member key when the host did not answer
 }
 
 // ReasonHostDead is the reason in a record with TookFrom.
@@ -180,8 +178,9 @@ func ParseRecord(value []byte) Record {
 // transaction of more than 512 KiB (limits.txn_max_req_len), which may write many locks.
 const maxRecord = 32 << 10
 
-// Encode returns the value to write to the lock. The parts that are carried on from earlier records may be
-// too long, because anybody may have written them. They are then replaced by one unknown previous owner.
+// Encode returns the value to write to the lock. The parts that are carried on from earlier records may be too long, because
+// anybody may have written them. If the value is too long, Encode drops these parts, and names one unknown previous owner in
+// the place of all previous owners.
 func (r Record) Encode() []byte {
 	b, _ := json.Marshal(r) // a Record is strings, numbers and times
 	if len(b) <= maxRecord {

@@ -33,7 +33,8 @@ var storedFacts = map[string]cause.Fact{
 	"consul lock or another program had the lock":                cause.Foreign,
 }
 
-// StoredFact returns the fact of a record or of a journal's entry: the one that it has, or else that of its sentence.
+// StoredFact returns the fact of a record or of a journal's entry: the stored fact if there is one, or else the fact that its
+// sentence states.
 func StoredFact(has cause.Fact, sentence string) cause.Fact {
 	if has != "" || sentence == "" {
 		return has

@@ -14,7 +14,7 @@ var ErrServiceLeft = cause.ServiceLeft.Errorf("its service has left this node")
 // Interest says that a member wants a lock, whether it can take the lock now or not.
 type Interest struct {
 	Node    string
-	Service string // for which it wants the lock; empty: its configuration names the lock
+	Service string // the service for which the member wants the lock; empty if its configuration names the lock
 }
 
 // Interests returns the members that want a lock, ordered by node. Callers must not change the slice.
@@ -35,8 +35,9 @@ func newInterests(members map[string]Member) map[string][]Interest {
 	return all
 }
 
-// Service returns the service that a lock is for: that of its holder, or else the one for which members want
-// it. Of several, the last holder's goes first, and then the first by name. It is empty if there is none.
+// Service returns the service that a lock is for, or an empty string. For a held lock it is the holder's service, and otherwise
+// a service for which members want the lock. Of several wanted services, the last holder's service goes first, and then the
+// first by name.
 func (s *State) Service(name string) (service string) {
 	last := s.Locks[name].Record.Service
 	if status, _ := s.Owner(name); status == StatusHeld {
@@ -54,7 +55,7 @@ func (s *State) Service(name string) (service string) {
 	return service
 }
 
-// LastService returns the service for which a lock was held last, unless that has left.
+// LastService returns the service for which a lock was held last. It is empty if the service has given the lock back.
 func (r Record) LastService() string {
 	if r.GivenBack != nil || (r.State == RecordReleased && cause.Cause(r.Cause) == cause.ServiceLeft) {
 		return ""
@@ -75,21 +76,24 @@ func (r Record) GiveBack(service, node string, at *time.Time) (_ Record, changed
 // service may still run there.
 func (r Record) mayRunBeside(node string) bool {
 	r = r.Orphaned()
-	if r.Node == node { // the successor of an unfinished handover may have stopped; if its service has left, it notes that itself
+	// If node has begun a handover that did not finish, the successor's agent may have stopped while the service still runs on
+	// its host. If the service has left the successor, the successor gives the lock back itself.
+	if r.Node == node {
 		return r.State == RecordHeld && r.At == nil && !r.crashed()
 	}
 	ended := []cause.Cause{cause.Stop, cause.Restart, cause.Failure, cause.DeadProcess, cause.DeadHost}
 	return r.crashed() || slices.Contains(ended, cause.Cause(r.Cause))
 }
 
-// unwanted reports whether a lock is left over from a service that has given it back. While the agent of its last owner is
-// away, only the record can tell that: the service may still run there, and then its address is down.
+// unwanted reports whether a lock is left over from a service that has given it back. While the agent of the lock's last owner
+// is away, only the record can show that the service has left. The service may still run on that host, and its address is down
+// in that case.
 func (s *State) unwanted(name string) bool {
 	r := s.Locks[name].Record
 	if r.Service == "" || !s.unconfigured(name) {
 		return false
 	}
 	_, wouldAsk := s.Members[r.Node]
-	withdrawn := cause.Cause(r.Cause) == cause.Reload // no pool grants it any more
+	withdrawn := cause.Cause(r.Cause) == cause.Reload // no pool grants the address any more
 	return r.LastService() == "" || (r.State == RecordReleased && (wouldAsk || withdrawn))
 }

@@ -16,7 +16,7 @@ import (
 // Nobody is the value of a pin with which no node may hold the lock.
 const Nobody = "-"
 
-// ErrIncomplete is the reason for which something is not known: see [State.Filtered].
+// ErrIncomplete says that an answer is not known because Consul has left out keys: see [State.Filtered].
 var ErrIncomplete = errors.New("the list is incomplete: the ACL token may not read all keys")
 
 // State is everything below the prefix at one index of Consul's. It is immutable
@@ -30,18 +30,17 @@ type State struct {
 	// a deletion, whose tombstone Consul removes after 15 minutes. Indexes compare only within
 	// one History. Each process counts for itself.
 	History uint64
-	// Restored is the first Index that this process has seen of this History; 0 in the first one. A key
-	// that was not written after it may have had later values, which Consul has forgotten.
+	// Restored is the first Index that this process has seen of this History, or 0 in the first History. A key that was not
+	// written after Restored may have had later values, which Consul has forgotten.
 	Restored uint64
-	// Filtered: Consul left out keys that the ACL token may not read, so nothing follows
-	// from a key that is missing: a lock may exist and be held ([State.LockKnown]), a
-	// node may be a member, drained or have a pin. Consul does not set this for the
-	// anonymous token.
+	// Filtered says that Consul has left out keys that the ACL token may not read. So nothing follows from a missing key: a
+	// lock may exist and be held ([State.LockKnown]), and a node may be a member, be drained or have a pin. Consul does not set
+	// Filtered for the anonymous token.
 	Filtered bool
-	Count    int                       // of the keys, also of those with unknown names
+	Count    int                       // the number of keys, including keys with unknown names
 	Locks    map[string]Lock           // by name
-	Members  map[string]Member         // by node; those with a session only
-	Former   map[string]Former         // by node; those that had a session, and have none
+	Members  map[string]Member         // by node; only members that have a session
+	Former   map[string]Former         // by node; members whose session has ended
 	Drains   map[string]Drain          // by node
 	Pins     map[string]Pin            // by name
 	Requests map[string]ReleaseRequest // by name
@@ -49,7 +48,7 @@ type State struct {
 	keys      Keys
 	ignored   []string       // the keys with unknown names, for Strays
 	roster    func() *roster // computed on first use
-	rankings  rankings       // of roster
+	rankings  rankings       // orders of the roster's candidates, each computed on first use
 	groups    groups
 	interests func() map[string][]Interest // computed on first use
 	groupPins map[*Group]string
@@ -57,12 +56,12 @@ type State struct {
 	reasons   func() reasons             // computed on first use
 	retrying  func() bool                // computed on first use
 	members   map[string]uint64          // the ModifyIndex of each key in Members
-	unheard   map[string]bool            // see MayBeDead
+	unheard   map[string]bool            // the members that may be dead; see MayBeDead
 }
 
 // Lock is a lock's key. The zero Lock is a key that does not exist.
 type Lock struct {
-	Session string // of the holder; empty where the lock is free
+	Session string // the holder's session; empty if the lock is free
 	Index   uint64 // the key's ModifyIndex
 	Record  Record
 }
@@ -72,7 +71,7 @@ func (l Lock) sameWrite(o Lock) bool { return l.Index == o.Index && l.Session ==
 
 // Pin allows a lock to one node only.
 type Pin struct {
-	Node  string // or Nobody; empty means that the pin says nothing
+	Node  string // the node or Nobody; a pin with an empty value has no effect
 	Index uint64 // the key's ModifyIndex
 }
 
@@ -98,9 +97,8 @@ type List struct {
 	Filtered bool // keys were left out
 }
 
-// Next reads a list that came after last, which may be nil. It returns last itself
-// where nothing has changed. It reuses unchanged records, because parsing thousands
-// of them would dominate the cost of each change.
+// Next returns the State of a list that came after last, which may be nil. It returns last itself if nothing has changed. It
+// reuses unchanged records, because parsing thousands of them would dominate the cost of each change.
 func Next(last *State, keys Keys, list List) *State {
 	s := &State{
 		Index: list.Index, History: list.History, Filtered: list.Filtered, Count: len(list.Pairs), keys: keys,
@@ -139,7 +137,7 @@ func Next(last *State, keys Keys, list List) *State {
 	return s
 }
 
-// readMembers prepares what follows from the members alone.
+// readMembers prepares the groups, the interests and the roster, which depend only on the member keys.
 func (s *State) readMembers() {
 	members, all := s.Members, newGroups(s.Members)
 	s.groups = all
@@ -200,8 +198,8 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 	s.Members[node], s.members[node] = m, p.ModifyIndex
 }
 
-// maxDeleted is how many members are remembered after their keys were deleted: hosts may be
-// replaced under new names.
+// maxDeleted is how many members are remembered after their keys were deleted. Without a limit the list would grow for ever,
+// because hosts may be replaced under new names.
 const maxDeleted = 100
 
 // addDeleted adds to Former the members whose keys were deleted since last, or before.
@@ -223,9 +221,9 @@ func (s *State) addDeleted(last *State) {
 	}
 }
 
-// Remembering returns s, with the members whose keys were deleted carried over from last into Former, unless forgotten is true
-// for them. Such a member may still serve without Consul. last is the previous result, or nil; it is returned if nothing has
-// changed.
+// Remembering returns s with more entries in Former: the members of last whose keys were deleted, unless forgotten is true for
+// them. A member whose key is gone may still serve without Consul. last is the previous result, or nil. Remembering returns
+// last if nothing has changed.
 func (s *State) Remembering(last *State, forgotten func(node string) bool) *State {
 	if last == nil {
 		return s
@@ -257,8 +255,8 @@ func NewLock(p *api.KVPair) Lock {
 // text cleans a value that a person has typed, perhaps with a newline at its end.
 func text(p *api.KVPair) string { return strings.TrimSpace(printable.Line(string(p.Value))) }
 
-// Pin is the only node that may hold a lock, [Nobody], or empty where every node
-// may. A lock without a pin of its own has that of its group.
+// Pin returns the only node that may hold a lock, [Nobody], or an empty string if every node may hold the lock. A lock without
+// a pin of its own has its group's pin.
 func (s *State) Pin(name string) string {
 	return cmp.Or(s.Pins[name].Node, s.groupPins[s.groups.together(name)])
 }
@@ -277,7 +275,7 @@ func (s *State) Unheard(node string) *Unheard {
 	return &Unheard{node, s.members[node]}
 }
 
-// StillUnheard returns u as long as the member has not written its key since; else nil.
+// StillUnheard returns u if the member has not written its key since u was made, and otherwise nil.
 func (s *State) StillUnheard(u *Unheard) *Unheard {
 	if u == nil || s.members[u.Node] != u.Member {
 		return nil
@@ -285,8 +283,8 @@ func (s *State) StillUnheard(u *Unheard) *Unheard {
 	return u
 }
 
-// MayBeDead reports whether a record names a member as [Unheard], and the member has not written its key
-// since. It is then nobody's successor.
+// MayBeDead reports whether a record names a member as [Unheard], and the member has not written its key since. A member that
+// may be dead is nobody's successor.
 func (s *State) MayBeDead(node string) bool { return s.unheard[node] }
 
 // findUnheard notes the members that may be dead, after all keys were added.

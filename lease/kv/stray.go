@@ -14,7 +14,7 @@ import (
 
 // Stray is a key that somebody has probably typed by hand, and that has no effect.
 type Stray struct {
-	Name string // of the lock that it is meant for; empty if none is known
+	Name string // the lock that the key is meant for; empty if none is known
 	Text string // for people: the key, and what is wrong with it
 }
 
@@ -25,8 +25,7 @@ func (s *State) ignore(p *api.KVPair) {
 	}
 }
 
-// Strays lists the keys that have no effect, in order. It leaves out those that may
-// belong to agents with a longer prefix.
+// Strays lists the keys that have no effect, in order. It leaves out the keys that may belong to agents with a longer prefix.
 func (s *State) Strays() (strays []Stray) {
 	if len(s.ignored)+len(s.Pins)+len(s.Requests)+len(s.Drains) == 0 {
 		return nil
@@ -54,8 +53,8 @@ func (s *State) Strays() (strays []Stray) {
 	return strays
 }
 
-// whyStray returns the lock that a key is meant for, and why it has no effect. The reason is empty
-// if it has one, or is not ours.
+// whyStray returns the lock that a key is meant for, and why it has no effect. The reason is empty if the key has an effect, or
+// may belong to somebody else.
 func (s *State) whyStray(key string, known map[string]bool) (name, why string) {
 	parts := strings.Split(strings.Trim(strings.TrimPrefix(key, s.keys.Folder()), "/"), "/")
 	dir, base := setting.Trim(parts[0]), setting.Trim(parts[len(parts)-1])
@@ -87,7 +86,8 @@ func (s *State) whyStray(key string, known map[string]bool) (name, why string) {
 	return "", ""
 }
 
-// whyStrayDrain accepts a node that is no member, because a stopped agent deletes its member key, and stays drained.
+// whyStrayDrain returns why a drain key has no effect, or an empty string. It accepts a node that is no member, because a
+// stopped agent deletes its member key, and stays drained.
 func (s *State) whyStrayDrain(key, node string) string {
 	_, member := s.Members[node]
 	if _, former := s.Former[node]; !member && !former {
