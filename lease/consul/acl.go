@@ -25,9 +25,8 @@ var (
 // maxQuestions is the most permissions that Consul answers for in one request.
 const maxQuestions = 64
 
-// Permission is something that the ACL token has to allow, in the terms of
-// Consul's authorization endpoint. A service that ends with * stands for all with that prefix:
-// only a rule for a prefix matches such a name.
+// Permission is something that the ACL token has to allow, in the terms of Consul's authorization endpoint. A service name that
+// ends with * stands for all services with that prefix, because only a rule for a prefix matches a name with *.
 type Permission struct{ Resource, Access, Segment string }
 
 // HoldLocks returns the permissions to hold the locks below a prefix on a node, whose name is empty while it is unknown. Only an agent
@@ -53,16 +52,14 @@ func ReadServices(names []string) (permissions []Permission) {
 	return permissions
 }
 
-// question is a Permission in a request to that endpoint.
+// question is a Permission in a request to Consul's authorization endpoint.
 type question struct {
 	Permission
 	tenancy
 }
 
-// Lacking returns those of permissions that the token does not have; none where
-// ACLs are off. The local agent answers, and a client agent caches
-// policies for up to 30 s. The error is ErrUnknownToken for a token that does not
-// exist.
+// Lacking returns which of the given permissions the token does not have. The result is empty if ACLs are off. The local agent
+// answers, and a client agent caches policies for up to 30 s. The error is ErrUnknownToken for a token that does not exist.
 func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permission, error) {
 	lacking, err := c.denies(ctx, permissions)
 	if len(lacking) == 0 {
@@ -81,8 +78,8 @@ func (c *Client) Lacking(ctx context.Context, permissions []Permission) ([]Permi
 // refusedNode finds the node's name in the refusal of a Consul agent to describe itself.
 var refusedNode = regexp.MustCompile(`'agent:read' on "([^"]{1,255})"`)
 
-// forLocalNode fills in the local node's name where a permission was listed before that name was known. With an empty name, we
-// would ask for access to all nodes, and report a sufficient token as lacking.
+// forLocalNode fills in the local node's name where a permission was listed before that name was known. With an empty name, the
+// request would ask for access to all nodes, and report a sufficient token as lacking.
 func (c *Client) forLocalNode(ctx context.Context, permissions []Permission) []Permission {
 	unnamed := func(p Permission) bool {
 		return p == Permission{"agent", "read", ""} || p == Permission{"session", "write", ""}
@@ -116,7 +113,7 @@ func (c *Client) anonymous(ctx context.Context) bool {
 	return err != nil || self.AccessorID == anonymousAccessor
 }
 
-// denies returns those of permissions that the local agent denies.
+// denies returns which of the given permissions the local agent denies.
 func (c *Client) denies(ctx context.Context, permissions []Permission) (denied []Permission, err error) {
 	for some := range slices.Chunk(permissions, maxQuestions) {
 		more, err := c.authorize(ctx, some)
@@ -128,7 +125,7 @@ func (c *Client) denies(ctx context.Context, permissions []Permission) (denied [
 	return denied, nil
 }
 
-// authorize is denies for one request.
+// authorize returns which of at most maxQuestions permissions the local agent denies. It sends one request.
 func (c *Client) authorize(ctx context.Context, permissions []Permission) ([]Permission, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -177,8 +174,8 @@ func (c *Client) explainFailure(ctx context.Context, err error) error {
 	return fmt.Errorf("checking the token's permissions: %w", err)
 }
 
-// Rule returns the rule of an ACL policy that grants the permission, in HCL. It is empty for the session of a node whose name is
-// unknown: never advise to write the sessions of all nodes.
+// Rule returns the rule of an ACL policy that grants the permission, in HCL. It is empty for the session of a node whose name
+// is unknown, because that rule would advise the operator to allow writing the sessions of all nodes.
 func (p Permission) Rule() string {
 	kind, name := p.Resource, p.Segment
 	switch {
@@ -189,7 +186,8 @@ func (p Permission) Rule() string {
 	case kind == "key", name == "":
 		kind += "_prefix"
 	}
-	// Consul reads HCL 1, which has Go's escapes, but none between "${" and "}".
+	// Consul reads HCL 1, which has Go's escapes, but does not decode them between "${" and "}". So the "$" of "${" is escaped
+	// too.
 	quoted := strings.ReplaceAll(strconv.Quote(name), "${", `\u0024{`)
 	return fmt.Sprintf("%s %s { policy = %q }", kind, quoted, p.Access)
 }

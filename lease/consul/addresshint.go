@@ -9,8 +9,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/setting"
 )
 
-// withAddressHint adds to the errors of base what is probably wrong with Consul's address, if
-// anything is.
+// withAddressHint wraps base so that its errors say what is probably wrong with Consul's address. It returns base if the
+// address looks right.
 func withAddressHint(base http.RoundTripper, address string) http.RoundTripper {
 	if hint := setting.ConsulAddressHint(address); hint != "" {
 		return addressHint{base, hint}
@@ -38,8 +38,8 @@ func (a addressHint) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// notFromAPI recognizes a web page, and Consul's answer to a path that it does not know. The latter
-// would pass for an empty list of keys.
+// notFromAPI recognizes a web page, and Consul's answer to a path that it does not know. Consul's 404 for an unknown path would
+// otherwise pass for an empty list of keys.
 func notFromAPI(resp *http.Response) bool {
 	switch resp.StatusCode {
 	case http.StatusOK:

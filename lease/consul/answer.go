@@ -10,8 +10,8 @@ const maxAnswer = 64 << 20
 
 var errTooLong = errors.New("the response exceeds 64 MiB")
 
-// limited is a response body with a maximum length. Otherwise, anybody who fills the prefix with long values could make every
-// host run out of memory.
+// limited is a response body with a maximum length. Without a limit, anybody who fills the prefix with long values could make
+// every host run out of memory.
 type limited struct {
 	io.ReadCloser
 	left int

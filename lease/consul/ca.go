@@ -21,7 +21,7 @@ func (f *Flags) CheckCA() error {
 	return err
 }
 
-// readCA returns the CA's certificates. Nil stands for those of the system.
+// readCA returns the CA's certificates. Nil stands for the system's certificates.
 func readCA(c api.TLSConfig) (*x509.CertPool, error) {
 	conf, err := api.SetupTLSConfig(&api.TLSConfig{CAFile: c.CAFile, CAPath: c.CAPath})
 	if err != nil {
@@ -30,8 +30,8 @@ func readCA(c api.TLSConfig) (*x509.CertPool, error) {
 	return conf.RootCAs, nil
 }
 
-// caDialer reads the CA's files again for every connection. They and Consul's certificate cannot be replaced at the same
-// moment, so the previous CA counts until the new one has verified Consul once. It is safe for concurrent use.
+// caDialer reads the CA's files again for every connection. The files and Consul's certificate cannot be replaced at the same
+// moment, so the previous CA counts until the new CA has verified Consul once. It is safe for concurrent use.
 type caDialer struct {
 	files     api.TLSConfig
 	transport *http.Transport

@@ -11,8 +11,8 @@ type CatalogInstance struct {
 	Tags []string
 }
 
-// HealthyInstances returns the instances of a service that have no critical check, also none of their node. Consul leaves out
-// those whose service or node the token may not read.
+// HealthyInstances returns the instances of a service for which neither their own checks nor their node's checks are critical.
+// Consul leaves out the instances whose service or node the token may not read.
 func (c *Client) HealthyInstances(ctx context.Context, service string) (healthy []CatalogInstance, err error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 // checksums remember the values of a list, to detect a restored snapshot. The index alone does not show a restore if new
 // writes have raised it to its old value before the watch asks again.
 type checksums struct {
-	index uint64 // of the list
+	index uint64 // Consul's index of the list
 	keys  map[string]revision
 }
 

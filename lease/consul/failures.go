@@ -14,9 +14,9 @@ type Operation int
 // The operations.
 const (
 	operationWatch   Operation = iota // a blocking query for the keys
-	operationRead                     // of keys, at once
+	operationRead                     // a read of keys that does not block
 	operationWrite                    // a transaction
-	operationRenew                    // of the session
+	operationRenew                    // a renewal of the session
 	operationSession                  // everything else about sessions
 	operationCheck                    // a refresh of the check of this process
 	operationAgent                    // everything else that the local agent is asked
@@ -28,10 +28,9 @@ var operationNames = [operations]string{"watch", "read", "write", "renew", "sess
 // String returns the operation's name in lower case.
 func (o Operation) String() string { return operationNames[o] }
 
-// Failures counts the requests that Consul has not answered in time, or with an error: 403,
-// 429 or 5xx. Other statuses are answers, such as the one for a transaction whose conditions
-// do not hold. A request that was canceled because nobody needs its answer has not failed.
-// The zero Failures is ready to use and safe for concurrent use.
+// Failures counts the requests that Consul has not answered in time, or with an error: 403, 429 or 5xx. Other statuses are
+// answers, such as the status of a transaction whose conditions do not hold. A request that was canceled because nobody needs
+// its answer has not failed. The zero Failures is ready to use and safe for concurrent use.
 type Failures [operations]atomic.Uint64
 
 // Counts returns the number of failures of every operation.

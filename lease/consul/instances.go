@@ -6,7 +6,8 @@ import (
 )
 
 // DecidingInstance returns the index of the instance that decides how healthy a service is on one host, or -1 if there is none.
-// That is the first of the worst instances that no other one makes up for. It depends on nothing but the registrations.
+// Among the instances that no other instance makes up for, the first of the least healthy decides. The result depends on
+// nothing but the registrations.
 func DecidingInstance(instances []ServiceInstance) int {
 	deciding := -1
 	for n, i := range instances {
@@ -29,8 +30,8 @@ func (i ServiceInstance) severity() int {
 	return 2
 }
 
-// makesUpFor reports whether i does the job of a less healthy instance, such as a canary that is starting, or another role of the
-// same server. An instance on another port does not, and one without a check may be dead itself.
+// makesUpFor reports whether i does the job of a less healthy instance, such as a canary that is starting, or another role of
+// the same server. An instance on another port does another job, and an instance without a check may be dead itself.
 func (i ServiceInstance) makesUpFor(o ServiceInstance) bool {
 	return i.Checked && i.severity() < o.severity() && (i.Port == o.Port || sameNomadBlock(i.ID, o.ID))
 }

@@ -18,17 +18,17 @@ import (
 // listResult is Consul's answer to a request for a list.
 type listResult struct {
 	kv.List
-	sum uint64 // of the answer's bytes
-	// repeated: the wait has ended without a change of the index, so Pairs were not decoded.
+	sum uint64 // the checksum of the answer's bytes
+	// repeated says that the wait has ended without a change of the index, so Pairs were not decoded.
 	repeated bool
 }
 
 // listResultKey is the key of a *listResult in the context of a request for a list.
 type listResultKey struct{}
 
-// listKeys is api.KV.List, but [Transport] decodes the keys while they arrive. Consul sends the whole list
-// after each change and every few seconds, 0.6 MB for a thousand locks. Its client would copy that into
-// buffers of four times the size, and then read it twice.
+// listKeys is api.KV.List, but [Transport] decodes the keys while they arrive. Consul sends the whole list after each change
+// and every few seconds, 0.6 MB for a thousand locks. Consul's own client would copy the list into buffers of four times its
+// size, and then read it twice.
 func (c *Client) listKeys(ctx context.Context, folder string, options *api.QueryOptions) (l listResult, err error) {
 	rest, meta, err := c.api.KV().List(folder, options.WithContext(context.WithValue(ctx, listResultKey{}, &l)))
 	if err != nil {
@@ -38,8 +38,8 @@ func (c *Client) listKeys(ctx context.Context, folder string, options *api.Query
 	return l, nil
 }
 
-// streamList reads the answer to a request of listKeys, and leaves an empty list in its place. It leaves
-// other answers as they are. After an error the body is closed.
+// streamList decodes the answer to a request of listKeys into the request's listResult, and leaves an empty list in the body
+// for Consul's client. It leaves other answers as they are. After an error the body is closed.
 func streamList(r *http.Request, resp *http.Response) (err error) {
 	l, wanted := r.Context().Value(listResultKey{}).(*listResult)
 	if !wanted || resp.StatusCode != http.StatusOK {

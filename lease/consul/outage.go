@@ -72,7 +72,7 @@ func Plain(err error) string {
 	return strings.Replace(err.Error(), status.Error(), reason, 1)
 }
 
-// unanswered says why a request has no answer, and from where.
+// unanswered says for people why a request has no answer, and names the host that did not answer.
 func unanswered(request *url.Error) string {
 	u, err := url.Parse(request.URL)
 	_, namesHost := errors.AsType[*net.OpError](request)

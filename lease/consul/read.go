@@ -20,7 +20,7 @@ func (c *Client) ReadLock(ctx context.Context, key string) (kv.Lock, error) {
 	}
 	defer free()
 	read := c.readByPath
-	if strings.Contains(key, ":") { // of an IPv6 address; Consul 1.21.5 refuses it in a path
+	if strings.Contains(key, ":") { // the key of an IPv6 address; Consul 1.21.5 refuses a colon in a path
 		read = c.readByTransaction
 	}
 	l, err := read(ctx, key)
@@ -43,8 +43,8 @@ func (c *Client) readByPath(ctx context.Context, key string) (kv.Lock, error) {
 	return kv.NewLock(pair), nil
 }
 
-// readByTransaction has the key in the body of its request. A transaction that only reads costs
-// no Raft write, and returns a missing key as one without index, session and value.
+// readByTransaction reads a lock with the key in the request's body instead of its path. A transaction that only reads costs no
+// Raft write. It returns a missing key as a key without index, session and value.
 func (c *Client) readByTransaction(ctx context.Context, key string) (kv.Lock, error) {
 	get := c.tenancy.operation(&api.KVTxnOp{Verb: api.KVGetOrEmpty, Key: key})
 	ok, resp, _, err := c.api.Txn().Txn(api.TxnOps{get}, consistent(ctx))

@@ -15,17 +15,17 @@ import (
 // check of the same id. It must be a service's check: a critical check of the node
 // would take all services of the node out of discovery.
 type Service struct {
-	ID      string // of the service and of its check
+	ID      string // the ID of the service and of its check
 	Name    string
 	Version string        // shown in the service's metadata, as Prefix is
-	Prefix  string        // of the keys: with the datacenter, it tells clusters apart
-	TTL     time.Duration // within which the check must be refreshed
+	Prefix  string        // the prefix of the keys; with the datacenter, it tells clusters apart
+	TTL     time.Duration // the time within which the check must be refreshed
 	Endpoint
 }
 
-// Endpoint is where a service can be reached. The zero Endpoint: it cannot.
+// Endpoint is where a service can be reached. The zero Endpoint stands for a service that cannot be reached.
 type Endpoint struct {
-	Address string // empty: the node's
+	Address string // empty for the node's address
 	Port    int
 	Tags    []string
 }
@@ -51,8 +51,8 @@ func (c *Client) Register(ctx context.Context, s Service) error {
 			TTL:     s.TTL.String(),
 			// After a crash nothing else removes the service.
 			DeregisterCriticalServiceAfter: "1m",
-			// A service that is registered again with an agent that lost its state must
-			// not end the session by a moment of being critical.
+			// Start as passing. If the service is registered again with an agent that has lost its state, even a moment of
+			// being critical would end the session.
 			Status: api.HealthPassing,
 		},
 	}, api.ServiceRegisterOpts{}.WithContext(ctx))
@@ -88,11 +88,10 @@ func UnknownCheck(err error) bool { return HTTPStatus(err) == http.StatusNotFoun
 
 // NobodyListens reports whether err means that there is no agent at the address.
 func NobodyListens(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) // a unix socket
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) // ENOENT means that a unix socket is missing
 }
 
-// Deregister removes the service and its check from the local agent. Its deadline
-// is the one of ctx.
+// Deregister removes the service and its check from the local agent. The request has no deadline besides that of ctx.
 func (c *Client) Deregister(ctx context.Context, id string) error {
 	if err := c.api.Agent().ServiceDeregisterOpts(id, query(ctx)); err != nil {
 		return c.failed(fmt.Sprintf("deregistering service %q", id), err)

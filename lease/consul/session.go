@@ -55,9 +55,8 @@ func (c *Client) CreateSession(ctx context.Context, name, checkID string, ttl ti
 	return out.ID, nil
 }
 
-// RenewSession renews a session; that costs no Raft write. The error is
-// ErrNoSession only where Consul itself confirms that the session is gone. Any
-// other failure may pass.
+// RenewSession renews a session; that costs no Raft write. The error is ErrNoSession only where Consul itself confirms that the
+// session is gone. Any other failure may be temporary.
 func (c *Client) RenewSession(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
@@ -75,8 +74,8 @@ func (c *Client) RenewSession(ctx context.Context, id string) error {
 	return nil
 }
 
-// confirmGone asks again, because a 404 or an empty list may also be the answer
-// of a proxy in front of Consul.
+// confirmGone returns ErrNoSession if a consistent read confirms that the session is gone. A renewal's 404 or empty list does
+// not prove the loss, because a proxy in front of Consul may send the same answer.
 func (c *Client) confirmGone(ctx context.Context, id string) error {
 	entry, meta, err := c.api.Session().Info(id, consistent(ctx))
 	switch {
@@ -88,8 +87,8 @@ func (c *Client) confirmGone(ctx context.Context, id string) error {
 	return ErrNoSession
 }
 
-// DestroySession ends a session and with it every lock under it. A session that
-// does not exist is no error. The deadline of the request is 5 s or the one of ctx.
+// DestroySession ends a session and with it every lock under it. A session that does not exist is no error. The request ends
+// after 5 s, or earlier with ctx.
 func (c *Client) DestroySession(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -102,13 +101,13 @@ func (c *Client) DestroySession(ctx context.Context, id string) error {
 // Session is what Consul knows about a session. The zero Session does not exist.
 type Session struct {
 	Name string
-	Node string // of Consul's, on which it was created
+	Node string // the Consul node on which the session was created
 	// TTL and Check are as given to [Client.CreateSession].
 	TTL   time.Duration
 	Check string
 }
 
-// Session reads a session. One that does not exist is the zero Session.
+// Session reads a session. It returns the zero Session if the session does not exist.
 func (c *Client) Session(ctx context.Context, id string) (Session, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -120,7 +119,7 @@ func (c *Client) Session(ctx context.Context, id string) (Session, error) {
 		return Session{}, nil
 	}
 	s := Session{Name: entry.Name, Node: entry.Node}
-	s.TTL, _ = time.ParseDuration(entry.TTL) // empty if it has none
+	s.TTL, _ = time.ParseDuration(entry.TTL) // entry.TTL is empty if the session has no TTL
 	if len(entry.ServiceChecks) > 0 {
 		s.Check = entry.ServiceChecks[0].ID
 	}

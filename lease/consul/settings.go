@@ -9,16 +9,17 @@ import (
 	"time"
 )
 
-// Settings are those of an agent that matter to floating addresses. One that it does not report is zero.
+// Settings are the settings of a Consul agent that matter to floating addresses. A setting that the agent does not report is
+// zero.
 type Settings struct {
 	Version string
 	// Remote is the agent's address if that is another host's or a virtual IP (see [Client.SetFloating]), and otherwise empty.
 	Remote string
-	// Bind is its bind_addr, and Advertise the address that it was given or has chosen.
+	// Bind is the agent's bind_addr, and Advertise is the address that it advertises, whether configured or chosen by itself.
 	Bind, Advertise netip.Addr
-	// Dev: it runs with -dev, and keeps no state.
+	// Dev says that the agent runs with -dev, and so keeps no state.
 	Dev bool
-	// SessionTTLMin and ElectionTimeout, a second times raft_multiplier, count only on a server.
+	// SessionTTLMin and ElectionTimeout count only on a server. ElectionTimeout is one second times raft_multiplier.
 	SessionTTLMin, ElectionTimeout time.Duration
 }
 
@@ -49,8 +50,9 @@ func (d debugConfig) duration(key string) time.Duration {
 // at the next. It sends no request. The caller must not change the result.
 func (c *Client) KnownAgent() (*Agent, <-chan struct{}) { return c.agent.Get() }
 
-// SetFloating tells the client which addresses of this host are virtual IPs. An agent behind one counts as remote, because the
-// next request may reach another host. It is safe for concurrent use, and floating must be so too.
+// SetFloating tells the client which addresses of this host are virtual IPs. A Consul agent that is reached at a virtual IP
+// counts as remote, because the next request may reach another host. It is safe for concurrent use, and floating must be so
+// too.
 func (c *Client) SetFloating(floating func(netip.Addr) bool) { c.floating.Store(&floating) }
 
 // traceRemote returns a context whose request sets remote to its peer's address, if that is on another host.
@@ -62,8 +64,9 @@ func (c *Client) traceRemote(ctx context.Context, remote *string) context.Contex
 	}})
 }
 
-// onThisHost reports whether conn leads to an address that stays on this host. A connection to the host's own address comes from
-// that same address, except to a secondary one. So only that case needs hostAddrs, which lists the host's addresses.
+// onThisHost reports whether conn leads to an address that stays on this host. A connection to the host's own address comes
+// from that same address, unless it goes to a secondary address. So only a secondary address needs hostAddrs, which lists the
+// host's addresses.
 func (c *Client) onThisHost(conn net.Conn, hostAddrs func() ([]net.Addr, error)) bool {
 	remote, ok := conn.RemoteAddr().(*net.TCPAddr)
 	if !ok || remote.IP.IsLoopback() { // a unix socket has no TCP address
@@ -75,7 +78,7 @@ func (c *Client) onThisHost(conn net.Conn, hostAddrs func() ([]net.Addr, error))
 	if local, ok := conn.LocalAddr().(*net.TCPAddr); ok && remote.IP.Equal(local.IP) {
 		return true
 	}
-	own, _ := hostAddrs() // without them, the agent counts as remote, which is the safe side
+	own, _ := hostAddrs() // without the host's addresses, the agent counts as remote, which is the safe side
 	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		subnet, ok := a.(*net.IPNet)
 		return ok && subnet.IP.Equal(remote.IP)

@@ -26,15 +26,15 @@ const (
 	gatherTime = 2 * time.Millisecond
 )
 
-// errPreempted ends a request to free its slot. Its write may have been committed.
+// errPreempted ends a request whose slot a steal needs. The request's write may have been committed.
 var errPreempted = errors.New("canceled for a transaction that steals locks from a dead host")
 
-// slots are the connections that writes and single reads share: the watch, the renewals
-// and the check keep theirs. It is safe for concurrent use.
+// slots are the connections that writes and single reads share. The watch, the renewals and the check have connections of their
+// own. It is safe for concurrent use.
 //
-// A steal must never wait long for another request. The dead host is often Consul's leader, and
-// requests to it hang until their deadline, perhaps in both slots, while a new leader is ready. A
-// connection only for steals would be a sixth one. So:
+// A steal must never wait long for another request. The dead host is often Consul's leader, and requests to it hang until their
+// deadline, perhaps in both slots, while a new leader is ready. A connection only for steals would exceed maxConns. So these
+// rules apply:
 //
 //   - Each class gets a slot as soon as it needs one, and the second slot too while the other class
 //     is idle. So repeated steals do not starve other writes either.
@@ -45,7 +45,7 @@ var errPreempted = errors.New("canceled for a transaction that steals locks from
 //
 // So a steal waits for other requests only once, and for TakeTry at most.
 type slots struct {
-	parent context.Context // of all slots
+	parent context.Context // the parent of each slot's context
 
 	mu           sync.Mutex // guards all following fields
 	waiting      [classes][]*slotRequest
@@ -65,7 +65,7 @@ type slot struct {
 // slotRequest is a place in the queue for a slot.
 type slotRequest struct {
 	class   class
-	granted chan *slot // has room for one
+	granted chan *slot // receives the slot; buffered, so that granting never blocks
 }
 
 // enter joins the queue. The caller must either receive the slot and free it later, or call leave.
@@ -109,7 +109,7 @@ func (s *slots) free(used *slot) {
 	s.assign()
 }
 
-// remove takes a slot off those in use. The caller holds mu.
+// remove ends a slot, and takes it off the list of slots in use. The caller holds mu.
 func (s *slots) remove(used *slot) {
 	used.end(nil)
 	s.used[used.class] = slices.DeleteFunc(s.used[used.class], func(o *slot) bool { return o == used })
@@ -132,7 +132,7 @@ func (s *slots) assign() {
 	s.preempt()
 }
 
-// next is the class that gets the next slot, if one is to get it. The caller holds mu.
+// next returns the class that gets the next free slot, or false if no class is to get it yet. The caller holds mu.
 func (s *slots) next() (class, bool) {
 	steals, others := len(s.waiting[stealing]) > 0, len(s.waiting[common]) > 0
 	switch {

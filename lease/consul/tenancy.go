@@ -8,9 +8,8 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// ErrDatacenter means that the client is set up for another datacenter than the local
-// agent's. A session belongs to the node on which it is created, and its checks to the
-// agent of that node, so no lock can be held elsewhere.
+// ErrDatacenter means that the client is set up for another datacenter than the local agent's. A session belongs to the node on
+// which it is created, and its checks belong to the node's agent. So no lock can be held in another datacenter.
 var ErrDatacenter = errors.New("locks can be held only in the local Consul agent's datacenter")
 
 // tenancy is the namespace and partition in Consul Enterprise, and otherwise empty. api.Client

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// A certificate is due in the last twentieth of its life, or the last two weeks if that is shorter. Vault's agent renews
-	// one after about 90% of its life, so a renewal that works is never overdue.
+	// A certificate is due for renewal in the last twentieth of its life, or in the last two weeks if that is shorter. Vault's
+	// agent renews a certificate after about 90% of its life, so a renewal that works is never overdue.
 	dueShare  = 20
 	dueAtMost = 14 * 24 * time.Hour
 
@@ -41,14 +41,14 @@ func (c *Client) Certificate() *Certificate {
 	return c.certificate.describe()
 }
 
-// certificateFiles reads the client certificate again for every connection, because short-lived ones are replaced while the
-// process runs. It is safe for concurrent use.
+// certificateFiles reads the client certificate again for every connection, because short-lived certificates are replaced while
+// the process runs. It is safe for concurrent use.
 type certificateFiles struct {
 	cert, key string // empty if there is no certificate
 	log       hclog.Logger
 
 	asked   atomic.Bool                     // Consul has asked for a certificate
-	last    atomic.Pointer[tls.Certificate] // the last one that could be read; the one from the start may have expired
+	last    atomic.Pointer[tls.Certificate] // the last certificate read, because the one from the start may have expired
 	reading singleflight.Group
 }
 
@@ -75,13 +75,14 @@ func (f *certificateFiles) show(*tls.CertificateRequestInfo) (*tls.Certificate, 
 		}
 		return new(tls.Certificate), nil
 	}
-	if err := f.read(); err != nil { // it may be half written
+	if err := f.read(); err != nil { // the files may be half written
 		f.log.Warn("could not read the client certificate, using the last one", "error", err)
 	}
 	return f.last.Load(), nil
 }
 
-// read replaces the last certificate by that in the files.
+// read loads the certificate from the files, and keeps it as the last certificate. After an error the previous certificate
+// stays.
 func (f *certificateFiles) read() error {
 	cert, err := tls.LoadX509KeyPair(f.cert, f.key)
 	if err == nil {
@@ -90,13 +91,14 @@ func (f *certificateFiles) read() error {
 	return err
 }
 
-// describe reads the files, because open connections can outlast several certificates. It does not join a read that hangs.
+// describe returns the certificate that the next connection will show, or nil. It reads the files itself, because open
+// connections can outlast several certificates. If the read hangs, describe leaves it running and uses the last certificate.
 func (f *certificateFiles) describe() *Certificate {
 	if f.last.Load() == nil {
 		return nil
 	}
 	select {
-	case <-f.reading.DoChan("", func() (any, error) { return nil, f.read() }): // after an error, the last one counts
+	case <-f.reading.DoChan("", func() (any, error) { return nil, f.read() }): // after an error, the last certificate counts
 	case <-time.After(readCertificateTimeout):
 	}
 	leaf := f.last.Load().Leaf

@@ -15,9 +15,8 @@ import (
 	"github.com/consul-vip/consul-vip/internal/lib/textfile"
 )
 
-// tokenFile sends requests with the ACL token that is in a file at the time, so
-// that a token can be replaced while the process runs. A file that is gone or
-// empty, or does not answer, changes nothing. It is safe for concurrent use.
+// tokenFile sends requests with the ACL token that is in a file at the time, so that a token can be replaced while the process
+// runs. If the file is gone or empty, or its read hangs, requests keep the last token. It is safe for concurrent use.
 type tokenFile struct {
 	path    string
 	base    http.RoundTripper
@@ -27,7 +26,7 @@ type tokenFile struct {
 	mu     sync.Mutex // guards all following fields
 	token  string
 	failed bool     // the last read found no token
-	read   *reading // the read under way; nil: there is none
+	read   *reading // the read under way, or nil
 }
 
 // reading is one read of the file. Requests that come meanwhile share it.
@@ -89,8 +88,8 @@ func (t *tokenFile) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.base.RoundTrip(r)
 }
 
-// current reads the file for every request: that is cheap, and the file's times
-// are too coarse to tell whether it has changed.
+// current returns the token for a request. It reads the file each time, because a read is cheap, and the file's times are too
+// coarse to tell whether it has changed.
 func (t *tokenFile) current() string {
 	r := t.begin()
 	late := time.NewTimer(readTokenTimeout - time.Since(r.began))
@@ -127,7 +126,7 @@ func (t *tokenFile) begin() *reading {
 	return r
 }
 
-// apply applies the result of a read. The caller holds mu.
+// apply takes over the token from a read of the file, or keeps the last token if the read found none. The caller holds mu.
 func (t *tokenFile) apply(token string, err error) {
 	switch {
 	case err != nil || token == "":

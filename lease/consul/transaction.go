@@ -16,9 +16,9 @@ import (
 const (
 	// maxOps is the most operations that Consul takes in one transaction, since 1.14.0.
 	maxOps = 128
-	// maxShared limits the bytes of all values in a transaction that several requests
-	// share. By default Consul takes 512 KiB of JSON (limits.txn_max_req_len). A larger request
-	// is sent alone, so that its refusal affects no other.
+	// maxShared limits the bytes of all values in a transaction that several requests share. By default Consul takes 512 KiB of
+	// JSON (limits.txn_max_req_len). A request with more than maxShared is sent alone, so that its refusal affects no other
+	// request.
 	maxShared = 256 << 10
 )
 
@@ -48,15 +48,14 @@ func HeldBy(key, session string) Op {
 	return &api.KVTxnOp{Verb: api.KVCheckSession, Key: key, Session: session}
 }
 
-// Acquire writes a lock and puts the session on it. Consul refuses it while
-// another session is on the key. The flag is the one `consul lock` looks for: it
-// refuses a key without it, so it is set on acquiring and on releasing alike.
+// Acquire writes a lock and puts the session on it. Consul refuses it while another session is on the key. `consul lock`
+// refuses a key without its flag, so both Acquire and Release set the flag.
 func Acquire(key string, value []byte, session string) Op {
 	return &api.KVTxnOp{Verb: api.KVLock, Key: key, Value: value, Flags: api.LockFlagValue, Session: session}
 }
 
-// Release writes a lock and takes the session off it. Consul refuses it unless
-// the session is on the key, and takes it from any client.
+// Release writes a lock and takes the session off it. Consul refuses the operation unless the session is on the key, but
+// accepts it from any client.
 func Release(key string, value []byte, session string) Op {
 	return &api.KVTxnOp{Verb: api.KVUnlock, Key: key, Value: value, Flags: api.LockFlagValue, Session: session}
 }
@@ -71,20 +70,19 @@ func Set(key string, value []byte) Op {
 	return &api.KVTxnOp{Verb: api.KVSet, Key: key, Value: value}
 }
 
-// Delete deletes a key. One that does not exist is no conflict: combine it with
-// Unchanged or HeldBy where that matters.
+// Delete deletes a key. A key that does not exist is no conflict, so combine Delete with Unchanged or HeldBy if the key must
+// exist.
 func Delete(key string) Op { return &api.KVTxnOp{Verb: api.KVDelete, Key: key} }
 
-// Commit writes ops, all or none, and returns the index they were written at.
-// ErrConflict and ErrUnsent mean that nothing was written; after any other error
-// it may have been.
+// Commit writes ops, all or none, and returns the index they were written at. ErrConflict and ErrUnsent mean that nothing was
+// written; after any other error the write may have been committed.
 func (c *Client) Commit(ctx context.Context, ops ...Op) (uint64, error) {
 	return c.writer.commit(ctx, common, &queuedWrite{ops: ops})
 }
 
-// CommitIf is Commit for a write that may become obsolete in the queue. Nothing is sent, and the error
-// is ErrUnsent, if wanted returns false right before. Another goroutine may call wanted, but not after
-// CommitIf has returned; it must not block.
+// CommitIf is Commit for a write that may become obsolete in the queue. If wanted returns false just before the write would be
+// sent, nothing is sent, and the error is ErrUnsent. Another goroutine may call wanted, but not after CommitIf has returned; it
+// must not block.
 func (c *Client) CommitIf(ctx context.Context, wanted func() bool, ops ...Op) (uint64, error) {
 	return c.writer.commit(ctx, common, &queuedWrite{ops: ops, wanted: wanted})
 }
@@ -114,7 +112,7 @@ type writer struct {
 	slots    slots
 	ctx      context.Context
 	cancel   context.CancelFunc
-	underWay sync.WaitGroup // transactions
+	underWay sync.WaitGroup // counts the transactions under way
 	written  atomic.Uint64  // the highest index of a confirmed transaction in this history
 
 	mu    sync.Mutex // guards all following fields, and the slotRequest of each request
@@ -127,7 +125,7 @@ type queuedWrite struct {
 	wanted      func() bool // see CommitIf; may be nil
 	slotRequest *slotRequest
 	done        chan struct{}
-	index       uint64 // and err are set before done is closed
+	index       uint64 // index and err are set before done is closed
 	err         error
 }
 
@@ -159,8 +157,8 @@ func (w *writer) close() {
 	w.underWay.Wait()
 }
 
-// slot waits for a slot for a single read, which must use the context until. The caller must
-// free it.
+// slot waits for a connection slot for a single read. The read must use the returned context, which ends if a steal needs the
+// slot. The caller must call free afterwards.
 func (w *writer) slot(ctx context.Context) (until context.Context, free func(), err error) {
 	waiting := w.slots.enter(common)
 	select {
@@ -178,7 +176,7 @@ func (w *writer) commit(ctx context.Context, c class, r *queuedWrite) (uint64, e
 	w.enqueue(c, r)
 	for {
 		select {
-		case s := <-r.slotRequest.granted: // the caller that gets a slot sends for all that wait
+		case s := <-r.slotRequest.granted: // the caller that gets a slot sends the writes of all waiting callers
 			runtime.Gosched() // so that writers that woke at the same time join the batch
 			batch := w.nextBatch(c)
 			w.underWay.Go(func() {
@@ -272,7 +270,7 @@ func (w *writer) send(s *slot, batch []*queuedWrite) {
 				continue
 			}
 			err := fmt.Errorf("%w: %s", ErrConflict, strings.Join(reasons, "; "))
-			w.denied.report(err) // it may be a missing permission
+			w.denied.report(err) // a missing permission may have caused the refusal
 			finish(batch[i:i+1], 0, err)
 		}
 		batch = rest
@@ -290,8 +288,8 @@ func finish(batch []*queuedWrite, index uint64, err error) {
 	}
 }
 
-// transact runs one transaction. Where Consul refuses it, refused has the reasons
-// by the position of the request they concern, at least one.
+// transact runs one transaction. If Consul refuses it, refused has at least one entry: Consul's reasons, by the position in
+// batch of the request that they concern.
 func (w *writer) transact(ctx context.Context, batch []*queuedWrite) (index uint64, refused map[int][]string, err error) {
 	once, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
