@@ -117,7 +117,8 @@ func (o *ownMACs) cache(mac net.HardwareAddr, now time.Time, ask func() bool) bo
 	}
 	o.mu.Lock()
 	if now.Sub(o.since) >= ownCacheTime || len(o.cached) >= maxHeard {
-		o.since, o.cached = now, map[mac48]bool{}
+		o.since = now
+		o.cached = map[mac48]bool{}
 	}
 	answer, known := o.cached[mac48(mac)]
 	o.mu.Unlock()

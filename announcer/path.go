@@ -70,7 +70,8 @@ func (l *losses) add(mac net.HardwareAddr, missed bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byMAC == nil {
-		l.began, l.byMAC = now, map[mac48]*lossHistory{}
+		l.began = now
+		l.byMAC = map[mac48]*lossHistory{}
 	}
 	second := max(int64(now.Sub(l.began)/time.Second), 0) // now may be before the first sample
 	h := l.byMAC[mac48(mac)]
@@ -82,7 +83,9 @@ func (l *losses) add(mac net.HardwareAddr, missed bool, now time.Time) {
 	}
 	s := &h[second%lossMemory]
 	if s.second != second {
-		s.second, s.samples, s.misses = second, 0, 0
+		s.second = second
+		s.samples = 0
+		s.misses = 0
 	}
 	s.samples++
 	if missed {
@@ -111,7 +114,8 @@ func (l *losses) count(mac net.HardwareAddr, now time.Time) (samples, misses int
 	second := int64(now.Sub(l.began) / time.Second)
 	for _, s := range h {
 		if second-s.second < lossMemory {
-			samples, misses = samples+s.samples, misses+s.misses
+			samples += s.samples
+			misses += s.misses
 		}
 	}
 	return samples, misses

@@ -56,7 +56,8 @@ func (f *sourceFilter) probed(h Host, at time.Time) {
 		f.paths[h.Addr] = new(testedPath)
 	}
 	p := f.paths[h.Addr]
-	p.host, p.probed = h, cmp.Or(p.probed, at)
+	p.host = h
+	p.probed = cmp.Or(p.probed, at)
 }
 
 // answered records an answer to a probe for addr.
@@ -64,7 +65,10 @@ func (f *sourceFilter) answered(addr netip.Addr, from net.HardwareAddr) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if p := f.paths[addr]; p != nil && p.host.Has(from) {
-		p.probed, p.misses, p.passed, f.passed = time.Time{}, 0, true, true
+		p.probed = time.Time{}
+		p.misses = 0
+		p.passed = true
+		f.passed = true
 		f.reconsider()
 	}
 }
@@ -79,7 +83,8 @@ func (f *sourceFilter) flushed(addr netip.Addr, asked time.Time) (open bool, mis
 		return false, 0
 	}
 	if !p.probed.IsZero() && !asked.Before(p.probed) {
-		p.probed, p.misses = time.Time{}, p.misses+1
+		p.probed = time.Time{}
+		p.misses++
 		if p.misses >= filterMisses && f.found.IsZero() {
 			f.found = time.Now()
 		}
@@ -151,7 +156,8 @@ func (w *Wire) TrySourceFilter(ctx context.Context, hosts []Host) (answered bool
 
 // tryFilter tests one host until it answers a probe, a filter is found, or the host is silent.
 func (ns *neighbors) tryFilter(ctx context.Context, h Host) (answered bool) {
-	source, filter := ns.sender.source(h.Addr), &ns.sender.filter
+	source := ns.sender.source(h.Addr)
+	filter := &ns.sender.filter
 	if ns.family != IPv4 || !h.Addr.Is4() || !source.IsValid() {
 		return false
 	}

@@ -47,7 +47,8 @@ type suspect struct {
 
 // add adds a suspect, whose facts the caller sets. p.mu is locked, or no other goroutine has p yet.
 func (p *proof) add(kind suspectKind, h Host) *suspect {
-	c, family := p.config, p.neighbors.family
+	c := p.config
+	family := p.neighbors.family
 	s := &suspect{proof: p, kind: kind, host: h, hadAddress: kind == owner, news: latest.NewWake()}
 	s.witnesses = newWitnesses(p.neighbors, c.Witnesses, c.Source, h, s.excludes)
 	s.witnesses.otherWires = c.Others
@@ -129,8 +130,11 @@ func (s *suspect) current() evidence.Progress {
 func (s *suspect) report() (cleared bool) {
 	p := s.proof
 	if n := s.neighbor; n != nil {
-		own, echoed, heard := n.lastReply(), later(n.lastSeen(), s.pinger.timed().measured), s.witnesses.lastHeard(s.host)
-		trusted, needed := n.trustedFrom(), s.neededAnswers()
+		own := n.lastReply()
+		echoed := later(n.lastSeen(), s.pinger.timed().measured)
+		heard := s.witnesses.lastHeard(s.host)
+		trusted := n.trustedFrom()
+		needed := s.neededAnswers()
 		if !s.reached(own.flushed) {
 			// A source filter may have dropped the probe, so the answer only shows that the station lives.
 			own.flushed = time.Time{}
@@ -153,7 +157,8 @@ func (s *suspect) report() (cleared bool) {
 // reportAll waits until the frames that have arrived are read, and then calls report. It returns false if the reader is still
 // behind: a claim may then wait unread.
 func (s *suspect) reportAll(ctx context.Context) (read bool) {
-	p, now := s.proof, time.Now()
+	p := s.proof
+	now := time.Now()
 	read, _ = p.receiver.awaitRead(ctx, now)
 	s.report()
 	if read {
@@ -174,7 +179,8 @@ func (s *suspect) neededAnswers() int {
 // refutedBy returns how many earlier rounds are contradicted by f, the finding of the latest round. Each of these rounds must
 // have lost a frame, so the number shows how lossy the link is.
 func (s *suspect) refutedBy(f finding) (lost int) {
-	p, unanswered := s.proof, s.overdueProbes()
+	p := s.proof
+	unanswered := s.overdueProbes()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -206,7 +212,8 @@ func (p *proof) switchMayHaveClaimed() bool {
 
 // conclude returns what the last round has shown, and records it in the history of the rounds and in the result of the proof.
 func (s *suspect) conclude() finding {
-	p, now := s.proof, s.current()
+	p := s.proof
+	now := s.current()
 	f := findingOf(s.progress, now)
 	lost := s.refutedBy(f)
 	// If several probes in a row were lost, as behind a limit on the rate of ARP, missing answers prove nothing for a while.
@@ -298,7 +305,8 @@ func (s *suspect) round(ctx context.Context) error {
 	s.ping()
 	switch err := s.probe(ctx, res); {
 	case err == nil:
-		s.rounds.count, s.rounds.unsentSince = s.rounds.count+1, time.Time{}
+		s.rounds.count++
+		s.rounds.unsentSince = time.Time{}
 		return s.ask(ctx, res)
 	case errors.Is(err, pace.ErrOverBudget):
 	case !errors.Is(err, ErrNotSent):
@@ -355,7 +363,8 @@ func (s *suspect) needsCopy() bool { return !s.unknown() && s.proof.sender.filte
 // reached reports whether a probe that was sent at a time has passed all source filters, as far as this Wire can tell.
 // s.neighbor must not be nil.
 func (s *suspect) reached(sent time.Time) bool {
-	sender, addr := s.proof.sender, s.proof.config.Addr
+	sender := s.proof.sender
+	addr := s.proof.config.Addr
 	return addr.Is6() || !sender.source(addr).IsValid() || sender.filter.reaches(s.host.Addr, sent)
 }
 
@@ -418,7 +427,10 @@ func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.Hardwar
 	err = p.sender.send(ctx, res, s.rank(), func(own net.HardwareAddr) frame.Frame {
 		at = time.Now()
 		if !IsStation(to) {
-			p.locked(func() { p.broadcasts, p.broadcastAt = p.broadcasts+1, at })
+			p.locked(func() {
+				p.broadcasts++
+				p.broadcastAt = at
+			})
 		}
 		return p.sender.protocol.Probe(to, own, p.config.Source, p.config.Addr, host)
 	})
@@ -428,7 +440,8 @@ func (s *suspect) send(ctx context.Context, res pace.Reservation, to net.Hardwar
 // ask follows a probe with requests to the station and to a witness, and waits until the station answers or answerWindow is
 // over.
 func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
-	p, asked := s.proof, s.rounds.began
+	p := s.proof
+	asked := s.rounds.began
 	if s.rounds.hasAddress && !s.pinger.unanswered && s.awaitAnswer(ctx, nil, time.Now().Add(ownedDelay+2*s.pinger.lag())) {
 		return nil
 	}
@@ -440,7 +453,8 @@ func (s *suspect) ask(ctx context.Context, res pace.Reservation) error {
 		} else if err != nil {
 			return err
 		}
-		heard, asked = r.heard, r.at
+		heard = r.heard
+		asked = r.at
 	}
 	// A switch that limits the rate of ARP could drop each request to a host, and pass a later request to the witness. The
 	// host would then seem to be gone. So if the host was silent in the last round, the witness is asked right after it.
@@ -539,15 +553,21 @@ func (r *roundHistory) silent() bool { return !r.silentSince.IsZero() }
 
 // add records the finding of the last round, and how many earlier rounds turned out to be lost.
 func (r *roundHistory) add(f finding, lost int) {
-	r.lost, r.quick, r.fruitless = r.lost+lost, max(r.quick-1, 0), r.fruitless+1
+	r.lost += lost
+	r.quick = max(r.quick-1, 0)
+	r.fruitless++
 	if f != inconclusive {
-		r.fruitless, r.toBroadcast = 0, max(r.toBroadcast-1, 0)
+		r.fruitless = 0
+		r.toBroadcast = max(r.toBroadcast-1, 0)
 	}
 	switch {
 	case f == owned:
-		r.silentSince, r.quick, r.toBroadcast = time.Time{}, quickRounds, 0
+		r.silentSince = time.Time{}
+		r.quick = quickRounds
+		r.toBroadcast = 0
 	case f == released:
-		r.silentSince, r.quick = time.Time{}, quickRounds
+		r.silentSince = time.Time{}
+		r.quick = quickRounds
 	case !r.silent():
 		r.silentSince = r.began
 	}
@@ -579,12 +599,17 @@ func (s *suspect) awaitLateAnswer(ctx context.Context) {
 
 // pause waits until the next round is due, or ctx ends.
 func (s *suspect) pause(ctx context.Context, f finding) {
-	p, began, lack := s.proof, s.rounds.began, s.progress.Lack
+	p := s.proof
+	began := s.rounds.began
+	lack := s.progress.Lack
 	if f == owned && s.pinger.dropped() && s.pinger.lostPing() {
 		p.neighbors.logDropped(s.host.Addr, p.config.Addr)
 	}
 	var claimed, direct bool
-	p.locked(func() { claimed, direct = p.claims > 0, p.result.Answered })
+	p.locked(func() {
+		claimed = p.claims > 0
+		direct = p.result.Answered
+	})
 	switch until := p.began.Add(lack.Until); {
 	case f == owned && !s.pinger.dropped() && (direct || s.pinger.count() > 0):
 		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*s.ownedSpacing())))

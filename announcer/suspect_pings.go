@@ -101,9 +101,11 @@ func (g *pinger) owned(now time.Time) {
 	switch {
 	case g.unanswered && g.last.Sub(g.steady) >= ownedPause:
 		// Pings had worked for long, so this loss is chance, and does not add to earlier false alarms.
-		g.falseAlarms, g.steady = max(g.falseAlarms, 1), now
+		g.falseAlarms = max(g.falseAlarms, 1)
+		g.steady = now
 	case g.unanswered:
-		g.falseAlarms, g.steady = g.falseAlarms+1, now
+		g.falseAlarms++
+		g.steady = now
 	case g.steady.IsZero():
 		g.steady = now
 	}
@@ -134,7 +136,9 @@ func (g *pinger) hint() hint {
 // ping pings the address, unless pings are off or the host seems to drop them. While such a host is silent, it is pinged anyway:
 // its answers may only have been late, and a single one shows that it lives.
 func (s *suspect) ping() {
-	if p, g := s.proof, s.pinger; !g.dropped() || !g.off && s.rounds.silent() {
+	p := s.proof
+	g := s.pinger
+	if !g.dropped() || !g.off && s.rounds.silent() {
 		sequence := p.sender.nextSequence()
 		g.mu.Lock()
 		g.stopwatch.start(sequence, time.Now())
@@ -146,14 +150,16 @@ func (s *suspect) ping() {
 // awaitPingsEnd pings the address until the answers stop, the next round is due, or ctx ends. The end of the answers proves no
 // release, and only starts the next round early.
 func (s *suspect) awaitPingsEnd(ctx context.Context, due time.Time) {
-	p, g := s.proof, s.pinger
+	p := s.proof
+	g := s.pinger
 	g.owned(time.Now())
 	if g.dropped() {
 		return
 	}
 	for missing := 0; !g.unanswered && time.Now().Before(due) && time.Now().Before(p.deadline) && ctx.Err() == nil; {
 		_ = sleep(ctx, p.pingLimit.Reserve().Delay())
-		seen, sent := g.count(), time.Now()
+		seen := g.count()
+		sent := time.Now()
 		s.ping()
 		_ = sleepUntil(ctx, sent.Add(minRound), nil)
 		switch queued := int(g.lag() / minRound); {

@@ -108,7 +108,8 @@ func (a *Address) Unbind() error {
 	if a.counted {
 		a.host.bound.Add(-1)
 	}
-	a.unbound, a.counted = true, false
+	a.unbound = true
+	a.counted = false
 	return a.host.remove(a.index, a.prefix)
 }
 
@@ -124,7 +125,8 @@ func (a *Address) checkBound(activity string) error {
 // or has not shared the Address yet.
 func (a *Address) request(seconds uint32, flags int) request {
 	if seconds != a.seconds {
-		a.seconds, a.adding = seconds, newAddr(a.index, a.prefix, a.host.tagAttr, seconds, flags)
+		a.seconds = seconds
+		a.adding = newAddr(a.index, a.prefix, a.host.tagAttr, seconds, flags)
 		if a.noRoute {
 			// The header has no room for IFA_F_NOPREFIXROUTE. This attribute replaces all flags of the header, so it repeats
 			// IFA_F_NODAD.

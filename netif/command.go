@@ -131,11 +131,15 @@ func failAll(errs []error, err error) []error {
 // parseAck reads an acknowledgement (struct nlmsgerr of linux/netlink.h), and returns the request's sequence number and result.
 // The result of a failed request is a unix.Errno, which is wrapped with the kernel's explanation if there is one.
 func parseAck(b []byte) (seq uint32, result, err error) {
-	const errnoAt, requestAt = unix.SizeofNlMsghdr, unix.SizeofNlMsghdr + 4
+	const (
+		errnoAt   = unix.SizeofNlMsghdr
+		requestAt = unix.SizeofNlMsghdr + 4
+	)
 	if len(b) < requestAt+unix.SizeofNlMsghdr || binary.NativeEndian.Uint16(b[4:]) != unix.NLMSG_ERROR {
 		return 0, nil, errNoAcknowledgement
 	}
-	flags, seq := binary.NativeEndian.Uint16(b[6:]), binary.NativeEndian.Uint32(b[8:])
+	flags := binary.NativeEndian.Uint16(b[6:])
+	seq = binary.NativeEndian.Uint32(b[8:])
 	errno := -int32(binary.NativeEndian.Uint32(b[errnoAt:]))
 	if errno == 0 {
 		return seq, nil, nil

@@ -46,7 +46,8 @@ func (l link) up() bool {
 
 // clone returns a copy that shares no memory with l.
 func (l link) clone() link {
-	l.mac, l.permanent = bytes.Clone(l.mac), bytes.Clone(l.permanent)
+	l.mac = bytes.Clone(l.mac)
+	l.permanent = bytes.Clone(l.permanent)
 	return l
 }
 

@@ -23,7 +23,8 @@ type refresh struct {
 // refreshAll refreshes distinct addresses of one Host with one write. It locks the addresses, so that no other request for them
 // runs meanwhile.
 func refreshAll(all []*refresh) {
-	requests, written := make([]request, 0, 2*len(all)), make([]*refresh, 0, len(all))
+	requests := make([]request, 0, 2*len(all))
+	written := make([]*refresh, 0, len(all))
 	for _, r := range all {
 		a := r.address
 		a.mu.Lock()
@@ -43,14 +44,17 @@ func refreshAll(all []*refresh) {
 	}
 	errs := written[0].address.host.commands.execute(requests...)
 	for i, r := range written {
-		a, exclusive, replaced := r.address, errs[2*i], errs[2*i+1]
+		a := r.address
+		exclusive := errs[2*i]
+		replaced := errs[2*i+1]
 		// A removal in the subnet that had not ended before the previous request may have taken this address with it.
 		a.removedByUs, a.removalsEnded = a.removals.begun.Load() > a.removalsEnded, r.removalsEnded
 		if errors.Is(exclusive, unix.EEXIST) {
 			r.err = bindError(a.index, a.prefix, replaced)
 			continue
 		}
-		r.missing, r.err = exclusive == nil, bindError(a.index, a.prefix, exclusive)
+		r.missing = exclusive == nil
+		r.err = bindError(a.index, a.prefix, exclusive)
 	}
 }
 
@@ -73,7 +77,8 @@ func extendAll(all []*refresh) {
 		}
 		r.missing = !slices.ContainsFunc(listed, func(f address) bool { return f.prefix == a.prefix && f.index == a.index })
 		if !r.missing {
-			requests, written = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE)), append(written, r)
+			requests = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE))
+			written = append(written, r)
 		}
 	}
 	if len(written) == 0 {

@@ -31,7 +31,8 @@ func parseRoute(m []byte) (route, error) {
 		return route{}, fmt.Errorf("a route message of %d bytes is too short", len(m))
 	}
 	r := route{bits: int(m[1]), table: uint32(m[4])}
-	single, several := hop{}, []byte(nil)
+	single := hop{}
+	several := []byte(nil)
 	err := eachAttr(m[unix.SizeofRtMsg:], func(typ uint16, value []byte) {
 		switch typ {
 		case unix.RTA_DST:

@@ -304,5 +304,6 @@ func (c *changes) add(index int) {
 	if c.pending && c.index != index {
 		index = anyLink
 	}
-	c.pending, c.index = true, index
+	c.pending = true
+	c.index = index
 }

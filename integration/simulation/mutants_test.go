@@ -49,7 +49,7 @@ var takeoverMutations = []mutation{
 	{
 		keepsEvidence,
 		"announcer/internal/evidence/suspect.go",
-		"s.release, s.silence = release{}, silence{}", "s.silence = silence{}",
+		"s.release = release{}\n\ts.silence = silence{}", "s.silence = silence{}",
 		"two hosts answer", "^(kill|pings filtered in a proof|move|pause)$",
 	},
 	{

@@ -177,12 +177,14 @@ func (c *Client) explainFailure(ctx context.Context, err error) error {
 // Rule returns the rule of an ACL policy that grants the permission, in HCL. It is empty for the session of a node whose name
 // is unknown, because that rule would advise the operator to allow writing the sessions of all nodes.
 func (p Permission) Rule() string {
-	kind, name := p.Resource, p.Segment
+	kind := p.Resource
+	name := p.Segment
 	switch {
 	case p == Permission{"session", "write", ""}:
 		return ""
 	case kind == "service" && strings.HasSuffix(name, "*"):
-		kind, name = "service_prefix", strings.TrimSuffix(name, "*")
+		kind = "service_prefix"
+		name = strings.TrimSuffix(name, "*")
 	case kind == "key", name == "":
 		kind += "_prefix"
 	}

@@ -75,7 +75,8 @@ func (d *caDialer) handshake(ctx context.Context, network, addr string, roots *x
 	}
 	host, _, _ := net.SplitHostPort(addr) // the transport always passes host:port
 	conf := d.transport.TLSClientConfig.Clone()
-	conf.RootCAs, conf.ServerName = roots, cmp.Or(conf.ServerName, host)
+	conf.RootCAs = roots
+	conf.ServerName = cmp.Or(conf.ServerName, host)
 	ctx, cancel := context.WithTimeout(ctx, d.transport.TLSHandshakeTimeout)
 	defer cancel()
 	conn := tls.Client(plain, conf)

@@ -42,6 +42,7 @@ var nomadID = regexp.MustCompile(`^_nomad-task-[[:xdigit:]-]{36}(-.*)`)
 
 // sameNomadBlock reports whether two instances come from the same service block, in any allocation. Their ports may be dynamic.
 func sameNomadBlock(a, b string) bool {
-	x, y := nomadID.FindStringSubmatch(a), nomadID.FindStringSubmatch(b)
+	x := nomadID.FindStringSubmatch(a)
+	y := nomadID.FindStringSubmatch(b)
 	return x != nil && y != nil && x[1] == y[1]
 }

@@ -34,7 +34,9 @@ func (c *Client) listKeys(ctx context.Context, folder string, options *api.Query
 	if err != nil {
 		return listResult{}, err
 	}
-	l.Pairs, l.Index, l.Filtered = append(l.Pairs, rest...), meta.LastIndex, meta.ResultsFilteredByACLs
+	l.Pairs = append(l.Pairs, rest...)
+	l.Index = meta.LastIndex
+	l.Filtered = meta.ResultsFilteredByACLs
 	return l, nil
 }
 

@@ -134,7 +134,8 @@ func (s *slots) assign() {
 
 // next returns the class that gets the next free slot, or false if no class is to get it yet. The caller holds mu.
 func (s *slots) next() (class, bool) {
-	steals, others := len(s.waiting[stealing]) > 0, len(s.waiting[common]) > 0
+	steals := len(s.waiting[stealing]) > 0
+	others := len(s.waiting[common]) > 0
 	switch {
 	case steals && s.gathered && (len(s.used[stealing]) == 0 || !others):
 		return stealing, true

@@ -23,7 +23,8 @@ type tenancy struct {
 // operation returns op in the tenancy.
 func (t tenancy) operation(op Op) *api.TxnOp {
 	in := *op
-	in.Namespace, in.Partition = t.Namespace, t.Partition
+	in.Namespace = t.Namespace
+	in.Partition = t.Partition
 	return &api.TxnOp{KV: &in}
 }
 

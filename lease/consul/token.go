@@ -136,7 +136,8 @@ func (t *tokenFile) apply(token string, err error) {
 		t.failed = true
 	case token != t.token:
 		t.log.Info("the ACL token has changed", "file", t.path)
-		t.token, t.failed = token, false
+		t.token = token
+		t.failed = false
 		t.changed.Set()
 	default:
 		t.failed = false

@@ -216,7 +216,9 @@ func (w *writer) waitAgain(c class, r *queuedWrite) {
 func (w *writer) nextBatch(c class) (batch []*queuedWrite) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	ops, size, n := 0, 0, 0
+	ops := 0
+	size := 0
+	n := 0
 	for _, r := range w.queue[c] {
 		if len(batch) > 0 && (ops+len(r.ops) > maxOps || size+r.size() > maxShared) {
 			break
@@ -227,7 +229,8 @@ func (w *writer) nextBatch(c class) (batch []*queuedWrite) {
 			finish([]*queuedWrite{r}, 0, ErrUnsent)
 			continue
 		}
-		ops, size = ops+len(r.ops), size+r.size()
+		ops += len(r.ops)
+		size += r.size()
 		batch = append(batch, r)
 	}
 	w.queue[c] = slices.Delete(w.queue[c], 0, n)

@@ -74,7 +74,8 @@ func (g *groups) findDisputes(node string, m Member) {
 	if len(g.byName) == 0 {
 		return
 	}
-	in, ineligible := byLock(m.Groups), byLock(m.Ineligible)
+	in := byLock(m.Groups)
+	ineligible := byLock(m.Ineligible)
 	for _, group := range g.byName {
 		for _, lock := range group.Locks {
 			_, contends := m.VIPs[lock]
@@ -93,7 +94,8 @@ func (g *groups) findDisputes(node string, m Member) {
 
 // dispute notes the first disagreement about a group.
 func (g *groups) dispute(group *Group, how string) {
-	g.disputed, group.Disagreement = true, cmp.Or(group.Disagreement, how)
+	g.disputed = true
+	group.Disagreement = cmp.Or(group.Disagreement, how)
 }
 
 // together returns the group with which a lock is placed, or nil if it is placed alone.

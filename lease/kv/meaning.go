@@ -36,7 +36,9 @@ const (
 func (m Meaning) Wrap(err error) error {
 	// Clean the texts as parsing will clean them. Otherwise the key in Consul would always seem to differ, and the member would
 	// rewrite it for ever.
-	m.Check, m.Result, m.Interface = printable.Line(m.Check), printable.Line(m.Result), printable.Line(m.Interface)
+	m.Check = printable.Line(m.Check)
+	m.Result = printable.Line(m.Result)
+	m.Interface = printable.Line(m.Interface)
 	return cause.Tag(err, m)
 }
 

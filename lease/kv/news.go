@@ -27,7 +27,8 @@ func (s *State) Since(before *State) News {
 		case g == nil:
 			names = append(names, name)
 		case !added[g]:
-			names, added[g] = append(names, g.Locks...), true
+			names = append(names, g.Locks...)
+			added[g] = true
 		}
 	}
 	eachDifference(s.Locks, before.Locks, Lock.sameWrite, add)

@@ -22,7 +22,8 @@ func (p PreviousOwners) All() (all []Before) {
 	seen := map[Before]bool{} // a record that somebody else has written may name thousands
 	for _, b := range slices.Concat(p.Unproved, p.Silent) {
 		if !seen[b] {
-			seen[b], all = true, append(all, b)
+			seen[b] = true
+			all = append(all, b)
 		}
 	}
 	return all
@@ -63,8 +64,12 @@ func (r Record) Next(next Record, p PreviousOwners) Record {
 	if next.State != RecordHandover {
 		p = PreviousOwners{Unproved: p.All()}
 	}
-	next.Before, next.Silent = p.Unproved, p.Silent
-	next.Contested, next.Unheard, next.Unbound, next.Service = r.Contested, r.Unheard, r.Unbound, r.Service
+	next.Before = p.Unproved
+	next.Silent = p.Silent
+	next.Contested = r.Contested
+	next.Unheard = r.Unheard
+	next.Unbound = r.Unbound
+	next.Service = r.Service
 	return next
 }
 
@@ -101,7 +106,10 @@ func (r Record) Deleted(members []string) Record {
 func (r Record) Unserved() Record {
 	switch {
 	case r.TookFrom != "":
-		r.TookFrom, r.Reason, r.Cause, r.Fact = "", "", "", ""
+		r.TookFrom = ""
+		r.Reason = ""
+		r.Cause = ""
+		r.Fact = ""
 		return r
 	case r.State != RecordHandover:
 		return r

@@ -12,7 +12,10 @@ type reasons struct{ ineligible, unfit, warning, failing map[string]map[string]s
 func newReasons(members map[string]Member) reasons {
 	r := reasons{map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}}
 	for node, m := range members {
-		r.ineligible[node], r.unfit[node], r.warning[node], r.failing[node] = byLock(m.Ineligible), byLock(m.Unfit), byLock(m.Warning), byLock(m.Failing)
+		r.ineligible[node] = byLock(m.Ineligible)
+		r.unfit[node] = byLock(m.Unfit)
+		r.warning[node] = byLock(m.Warning)
+		r.failing[node] = byLock(m.Failing)
 	}
 	return r
 }

@@ -119,7 +119,9 @@ const (
 
 // Explain notes in the record why its owner gives the lock up.
 func (r *Record) Explain(reason error) {
-	r.Reason, r.Cause, r.Fact = reason.Error(), string(cause.Of(reason)), cause.FactOf(reason)
+	r.Reason = reason.Error()
+	r.Cause = string(cause.Of(reason))
+	r.Fact = cause.FactOf(reason)
 }
 
 // crashed reports whether the record of a free lock gives no reason why its owner has left. The Reason of a steal does not
@@ -136,11 +138,16 @@ func (r Record) MovedFrom(tookFrom string, took time.Duration) *Moved {
 	case r.State == RecordUnknown && tookFrom == "" && took == 0:
 		return nil
 	case tookFrom != "":
-		m.From, m.Reason, m.Cause, m.Fact = tookFrom, reasonSilent, string(cause.DeadHost), ""
+		m.From = tookFrom
+		m.Reason = reasonSilent
+		m.Cause = string(cause.DeadHost)
+		m.Fact = ""
 	case r.State == RecordHandover:
 		m.From = r.From
 	case r.crashed():
-		m.Reason, m.Cause, m.Fact = reasonCrashed, string(cause.DeadProcess), cause.Crashed
+		m.Reason = reasonCrashed
+		m.Cause = string(cause.DeadProcess)
+		m.Fact = cause.Crashed
 	}
 	return m
 }
@@ -189,7 +196,13 @@ func (r Record) Encode() []byte {
 	if len(r.Before)+len(r.Silent) > 0 {
 		r.Before = []Before{{}}
 	}
-	r.Silent, r.Contested, r.Unheard, r.Moved, r.Service, r.Cause, r.Fact = nil, nil, nil, nil, "", "", ""
+	r.Silent = nil
+	r.Contested = nil
+	r.Unheard = nil
+	r.Moved = nil
+	r.Service = ""
+	r.Cause = ""
+	r.Fact = ""
 	r.Reason = strings.ToValidUTF8(r.Reason[:min(len(r.Reason), 200)], "")
 	b, _ = json.Marshal(r)
 	if len(b) <= maxRecord {

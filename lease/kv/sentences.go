@@ -56,7 +56,8 @@ var storedCauses = map[string]cause.Cause{
 
 // addStoredFacts adds what a record lacks.
 func (r *Record) addStoredFacts() {
-	r.Cause, r.Fact = cmp.Or(r.Cause, string(storedCauses[r.Reason])), StoredFact(r.Fact, r.Reason)
+	r.Cause = cmp.Or(r.Cause, string(storedCauses[r.Reason]))
+	r.Fact = StoredFact(r.Fact, r.Reason)
 	if r.Moved != nil {
 		r.Moved.Fact = StoredFact(r.Moved.Fact, r.Moved.Reason)
 	}

@@ -128,7 +128,9 @@ func Next(last *State, keys Keys, list List) *State {
 	}
 	s.findUnheard()
 	if follows && s.sameMembers(last) {
-		s.groups, s.roster, s.interests = last.groups, last.roster, last.interests
+		s.groups = last.groups
+		s.roster = last.roster
+		s.interests = last.interests
 	} else {
 		s.readMembers()
 	}
@@ -139,7 +141,8 @@ func Next(last *State, keys Keys, list List) *State {
 
 // readMembers prepares the groups, the interests and the roster, which depend only on the member keys.
 func (s *State) readMembers() {
-	members, all := s.Members, newGroups(s.Members)
+	members := s.Members
+	all := newGroups(s.Members)
 	s.groups = all
 	s.interests = sync.OnceValue(func() map[string][]Interest { return newInterests(members) })
 	s.roster = sync.OnceValue(func() *roster { return newRoster(members, all) })
@@ -195,7 +198,8 @@ func (s *State) addMember(node string, p *api.KVPair, last *State) {
 		}
 	}
 	m.Session = p.Session // the key's session counts, not the value's
-	s.Members[node], s.members[node] = m, p.ModifyIndex
+	s.Members[node] = m
+	s.members[node] = p.ModifyIndex
 }
 
 // maxDeleted is how many members are remembered after their keys were deleted. Without a limit the list would grow for ever,

@@ -57,7 +57,8 @@ func (s *State) Strays() (strays []Stray) {
 // may belong to somebody else.
 func (s *State) whyStray(key string, known map[string]bool) (name, why string) {
 	parts := strings.Split(strings.Trim(strings.TrimPrefix(key, s.keys.Folder()), "/"), "/")
-	dir, base := setting.Trim(parts[0]), setting.Trim(parts[len(parts)-1])
+	dir := setting.Trim(parts[0])
+	base := setting.Trim(parts[len(parts)-1])
 	addr, err := netip.ParseAddr(strings.Trim(dir, "[]"))
 	if err == nil {
 		dir = addr.Unmap().String()

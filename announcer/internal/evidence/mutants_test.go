@@ -11,8 +11,8 @@ import (
 var brokenRules = []struct{ name, file, right, wrong string }{
 	{"1 one cleared suspect is enough", "judge.go", "!cleared {\n\t\t\treturn false", "true {\nreturn cleared"},
 	{"1 a new MAC is no suspect", "judge.go", "if !slices.ContainsFunc(", "if false && !slices.ContainsFunc("},
-	{"2 a claim leaves the release", "suspect.go", "s.release, s.silence = release{}, ", "s.silence = "},
-	{"2 a claim leaves the silence", "suspect.go", ", s.silence = release{}, silence{}", " = release{}"},
+	{"2 a claim leaves the release", "suspect.go", "s.release = release{}\n\ts.silence", "s.silence"},
+	{"2 a claim leaves the silence", "suspect.go", "release{}\n\ts.silence = silence{}", "release{}"},
 	{"2 a silence lasts for ever", "judge.go", "silenceLasts = time.Second", "silenceLasts = time.Hour"},
 	{"3 a switch always erases", "judge.go", "maybeSwitch && j.Distinct", "false"},
 	{"3 a switch never erases", "judge.go", "onlyNames && s.claims > 0", "onlyNames"},
@@ -31,10 +31,10 @@ var brokenRules = []struct{ name, file, right, wrong string }{
 	{"7 no more probes without a witness", "suspect.go", "LoneFactor = 2", "LoneFactor = 1"},
 	{"7 a witness is needed for ever", "suspect.go", "if at >= s.judge.Expiry", "if false"},
 	{"8 an answer for its own address is no life", "suspect.go", "s.lives(at)\n\tif r", "if r"},
-	{"8 an answer leaves the silence", "suspect.go", "at, s.judge.Terms, silence{}", "at, s.judge.Terms, s.silence"},
+	{"8 an answer leaves the silence", "suspect.go", "s.judge.Terms\n\t\ts.silence = silence{}", "s.judge.Terms"},
 	{"8 pings count for ever", "suspect.go", "if at < s.judge.Expiry", "if true"},
 	{"8 a flooded host gets no more probes", "suspect.go", "n *= floodFactor", ""},
-	{"8 a host that is heard keeps short terms", "suspect.go", "s.heard, s.terms = at, s.judge.Terms", "s.heard = at"},
+	{"8 a host that is heard keeps short terms", "suspect.go", "s.heard = at\n\t\ts.terms = s.judge.Terms", "s.heard = at"},
 	{"9 a release is trusted", "suspect.go", "r.fresh > s.trusted", "r.fresh > 0"},
 	{"9 a silence is trusted", "suspect.go", "s.terms.Pause, s.trusted)", "s.terms.Pause, 0)"},
 }

@@ -30,7 +30,9 @@ func (r *series) confirm(asked, at Time) bool {
 	if latest <= last(r.confirmed) || asked < r.waiting[0] || at < r.unused {
 		return false
 	}
-	r.waiting, r.confirmed, r.unused = r.waiting[1:], append(r.confirmed, latest), at+1
+	r.waiting = r.waiting[1:]
+	r.confirmed = append(r.confirmed, latest)
+	r.unused = at + 1
 	return true
 }
 

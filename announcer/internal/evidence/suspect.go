@@ -7,7 +7,8 @@ const (
 	LoneFactor = 2
 
 	// A station that sends floodSigns frames but answers nothing may be flooded, and gets floodFactor times the probes.
-	floodSigns, floodFactor = 3, 6
+	floodSigns  = 3
+	floodFactor = 6
 )
 
 // A Suspect is a station that may have the address. Reporting one of its frames twice does no harm, unless it is a claim.
@@ -80,7 +81,8 @@ func (s *Suspect) Echoed(at Time) {
 // Heard records any frame of the station (rule 8).
 func (s *Suspect) Heard(at Time) {
 	if at > max(s.heard, s.alive) {
-		s.heard, s.terms = at, s.judge.Terms
+		s.heard = at
+		s.terms = s.judge.Terms
 		s.silence.signs++
 	}
 }
@@ -104,14 +106,20 @@ func (s *Suspect) Distrust(until Time) { s.trusted = max(until, 0) }
 // restart erases all evidence after a claim (rule 2).
 func (s *Suspect) restart(mac string, at Time) {
 	s.claims++
-	s.target, s.claimed, s.alive, s.terms = mac, at, max(s.alive, at), s.judge.Terms
-	s.release, s.silence = release{}, silence{}
+	s.target = mac
+	s.claimed = at
+	s.alive = max(s.alive, at)
+	s.terms = s.judge.Terms
+	s.release = release{}
+	s.silence = silence{}
 }
 
 // lives erases the silence after an answer (rule 8).
 func (s *Suspect) lives(at Time) {
 	if at > s.alive {
-		s.alive, s.terms, s.silence = at, s.judge.Terms, silence{}
+		s.alive = at
+		s.terms = s.judge.Terms
+		s.silence = silence{}
 	}
 }
 
@@ -138,11 +146,13 @@ type Lack struct {
 
 // lacks returns the kind of silence that is under way, and what it needs (rules 6 to 8).
 func (s *Suspect) lacks() (Reason, Lack) {
-	q, n := &s.silence, s.terms.Probes
+	q := &s.silence
+	n := s.terms.Probes
 	if q.signs >= floodSigns && s.probed < s.judge.Expiry {
 		n *= floodFactor
 	}
-	witnessed, lone := s.lackOf(q.confirmed, n), s.lackOf(q.all, max(n, LoneFactor*s.terms.Probes))
+	witnessed := s.lackOf(q.confirmed, n)
+	lone := s.lackOf(q.all, max(n, LoneFactor*s.terms.Probes))
 	if witnessed.Probes > 0 && (lone.Probes == 0 || last(q.all) > last(q.confirmed)) {
 		return Lone, lone
 	}

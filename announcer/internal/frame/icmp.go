@@ -67,7 +67,11 @@ func (m Ping) Encode(sequence uint16) []byte {
 	}
 	const dontFragment = 0x40 // with this flag the identification may be zero (RFC 6864, section 4.1)
 	b := make([]byte, ipv4HeaderLen, ipv4HeaderLen+len(body))
-	b[0], b[1], b[6], b[8], b[9] = 4<<4|ipv4HeaderLen/4, networkControl, dontFragment, pingHopLimit, ipv4ICMP
+	b[0] = 4<<4 | ipv4HeaderLen/4
+	b[1] = networkControl
+	b[6] = dontFragment
+	b[8] = pingHopLimit
+	b[9] = ipv4ICMP
 	binary.BigEndian.PutUint16(b[2:], uint16(ipv4HeaderLen+len(body)))
 	copy(b[12:], m.Source.AsSlice())
 	copy(b[16:], m.Destination.AsSlice())
@@ -109,14 +113,16 @@ func DecodePing(packet []byte) (m Ping, ok bool) {
 			binary.BigEndian.Uint16(packet[6:])&fragment != 0 || checksum(packet[:ipv4HeaderLen]) != 0 {
 			return Ping{}, false
 		}
-		m.Source, m.Destination = netip.AddrFrom4([4]byte(packet[12:])), netip.AddrFrom4([4]byte(packet[16:]))
+		m.Source = netip.AddrFrom4([4]byte(packet[12:]))
+		m.Destination = netip.AddrFrom4([4]byte(packet[16:]))
 		body = packet[ipv4HeaderLen:length]
 	case len(packet) >= ipv6HeaderLen && packet[0]>>4 == 6 && packet[6] == ipv6ICMP:
 		length := ipv6HeaderLen + int(binary.BigEndian.Uint16(packet[4:]))
 		if length > len(packet) {
 			return Ping{}, false
 		}
-		m.Source, m.Destination = netip.AddrFrom16([16]byte(packet[8:])), netip.AddrFrom16([16]byte(packet[24:]))
+		m.Source = netip.AddrFrom16([16]byte(packet[8:]))
+		m.Destination = netip.AddrFrom16([16]byte(packet[24:]))
 		body = packet[ipv6HeaderLen:length]
 	}
 	if len(body) < icmpHeaderLen || binary.BigEndian.Uint16(body[4:]) != pingID || string(body[icmpHeaderLen:]) != pingData {

@@ -54,7 +54,8 @@ var allNodes = netip.MustParseAddr("ff02::1")
 // SolicitedNode returns the group in which a host is asked for addr (RFC 4291, section
 // 2.7.1). Every host that has the address is a member.
 func SolicitedNode(addr netip.Addr) netip.Addr {
-	group, a := netip.MustParseAddr("ff02::1:ff00:0").As16(), addr.As16()
+	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
+	a := addr.As16()
 	copy(group[13:], a[13:])
 	return netip.AddrFrom16(group)
 }
@@ -145,7 +146,8 @@ func ipv6Packet(source, destination netip.Addr, hopLimit byte, body []byte) []by
 	b := make([]byte, ipv6HeaderLen, ipv6HeaderLen+len(body))
 	b[0] = 6 << 4
 	binary.BigEndian.PutUint16(b[4:], uint16(len(body)))
-	b[6], b[7] = ipv6ICMP, hopLimit
+	b[6] = ipv6ICMP
+	b[7] = hopLimit
 	copy(b[8:], source.AsSlice())
 	copy(b[24:], destination.AsSlice())
 	return append(b, body...)
@@ -216,7 +218,8 @@ func solicitation(p *ndp.NeighborSolicitation, source, destination netip.Addr, f
 	case source.IsUnspecified() && (has || destination != SolicitedNode(p.TargetAddress)):
 		return Message{}, Malformed
 	case source.IsUnspecified(), hasNonce:
-		m.Sender, m.Nonce = netip.IPv6Unspecified(), nonce
+		m.Sender = netip.IPv6Unspecified()
+		m.Nonce = nonce
 		return m, Probe
 	case has:
 		m.MAC = mac

@@ -183,7 +183,8 @@ func (q frameQueue) Less(i, j int) bool {
 
 func (q frameQueue) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i, j
+	q[i].index = i
+	q[j].index = j
 }
 
 func (q *frameQueue) Push(x any) {

@@ -37,7 +37,8 @@ func (b *Backoff) After(err error, now time.Time) (time.Duration, error) {
 	// A failure long after the last one begins a new series. The time between them exceeds any pause, so reading worked
 	// meanwhile.
 	if now.Sub(b.last) > 2*maxPause {
-		b.first, b.pause = now, minPause/2
+		b.first = now
+		b.pause = minPause / 2
 	}
 	b.last = now
 	if now.Sub(b.first) >= MaxFailing {

@@ -80,9 +80,12 @@ func AwaitClearance(ctx context.Context, e *Elector, t Takeover) *Clearance {
 	c.Context, c.cancel = context.WithCancel(ctx)
 	e.clearing.Store(true)
 	defer e.address.ServedBy("")
-	for began, overdue := time.Now(), false; ; {
+	began := time.Now()
+	overdue := false
+	for {
 		asked := time.Now()
-		owner, served := c.serving, true
+		owner := c.serving
+		served := true
 		switch {
 		case overdue || time.Since(owner.at) > waitingInterval+answerTime:
 			owner, served = c.findStandIn()
@@ -90,7 +93,8 @@ func AwaitClearance(ctx context.Context, e *Elector, t Takeover) *Clearance {
 			_, _ = c.signalHolding()
 		}
 		if !served && c.Context.Err() == nil {
-			c.searchedAt, c.blocks = asked, nil
+			c.searchedAt = asked
+			c.blocks = nil
 			c.startRepeating()
 			return c
 		}
@@ -162,12 +166,14 @@ func (c *Clearance) findStandIn() (owner station, served bool) {
 // have gone unanswered and no other member is bidding.
 func (c *Clearance) probe() (owner station, served bool) {
 	search := c.newSearch()
-	for sent, done := 1, false; !done && !served && c.Context.Err() == nil; sent++ {
+	done := false
+	for sent := 1; !done && !served && c.Context.Err() == nil; sent++ {
 		continues, err := c.signalHolding()
 		enough := search.listen(c.Context, sent)
 		readUntil := time.Now()
 		if !c.catchUp() || !continues { // this process has fallen behind, and others may have bid meanwhile: count again
-			sent, enough = 1, false
+			sent = 1
+			enough = false
 		}
 		owner, served = c.readFrames(search.began, true)
 		if search.expected && c.hasStopped(search.standIn) { // the stand-in has just stopped, so a short search is enough
@@ -196,7 +202,8 @@ type standInSearch struct {
 // newSearch plans a search. If a stand-in was heard recently, its port may be congested and its answers late. The search is then
 // longer, and its flush asks the stand-in's host instead of a witness.
 func (c *Clearance) newSearch() standInSearch {
-	e, s := c.elector, standInSearch{began: time.Now(), needed: holderProbes}
+	e := c.elector
+	s := standInSearch{began: time.Now(), needed: holderProbes}
 	s.standIn, s.expected = e.activeStandIn()
 	s.expected = s.expected && !c.hasStopped(s.standIn) // the elector may not have read "stopped" yet
 	s.flush = flush{elector: e, stations: e.witnesses()}
@@ -290,7 +297,8 @@ func (c *Clearance) noteSignal(h announcer.ReceivedSignal) station {
 	case kindServing:
 		c.serving = from
 	case kindStopped:
-		c.serving, c.stopped = station{}, from
+		c.serving = station{}
+		c.stopped = from
 	}
 	return from
 }
@@ -333,7 +341,8 @@ func (c *Clearance) startRepeating() {
 // repeat keeps the other members from bidding until ctx ends. It ends the clearance if a member serves or Consul stops
 // answering.
 func (c *Clearance) repeat(ctx context.Context) {
-	cluster, since := c.elector.cluster, time.Now()
+	cluster := c.elector.cluster
+	since := time.Now()
 	for asked := cluster.Now(); clock.Sleep(ctx, holderInterval); {
 		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
 		if continues, _ := c.signalHolding(); served || !continues {

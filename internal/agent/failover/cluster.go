@@ -81,7 +81,8 @@ func (c *Cluster) lacksConsul(ask bool) bool {
 	now := c.Now()
 	c.asking <- struct{}{}
 	defer func() { <-c.asking }()
-	last, timeout := c.lastCheck.Load(), leaderTimeout+time.Duration(c.count())*timeoutPerAddress
+	last := c.lastCheck.Load()
+	timeout := leaderTimeout + time.Duration(c.count())*timeoutPerAddress
 	if age := now - last.sentAt; age >= timeout/2 && (!last.late || age >= interval) {
 		last = &leaderCheck{late: !c.answers(now, timeout), sentAt: now}
 		c.lastCheck.Store(last)

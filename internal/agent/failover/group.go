@@ -24,7 +24,9 @@ func (e *Elector) inGroup(keys *kv.State, s LocalState) (fit bool, p groupPlace,
 	if len(group) == 0 || group[0] == e {
 		return fit, groupUndecided, ""
 	}
-	switch first, lead := group[0].otherOwner.Load(), group[0].address.LocalState(); {
+	first := group[0].otherOwner.Load()
+	lead := group[0].address.LocalState()
+	switch {
 	case lead.serves():
 		return fit, groupHere, ""
 	case first != nil && group[0].ServedElsewhere() && first.node != "" && first.node != lead.Dead && !first.said.unfit:

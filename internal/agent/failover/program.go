@@ -22,7 +22,8 @@ func (e *Elector) reportsProgram(node string) bool {
 // only its kernel has answered this host's last signal. A stand-in whose process has just died looks the same, so the result is
 // false for a rival that has recently stood in.
 func (e *Elector) rivalIsProgram(s LocalState) bool {
-	b, last := e.owner.splitBrain, e.ownerSignal
+	b := e.owner.splitBrain
+	last := e.ownerSignal
 	onlyKernel := b.rival.said == (signal{}) && !e.owner.signalledAt.IsZero() && b.lastClaim.After(b.firstClaim)
 	stoodIn := last.said.kind == kindServing && last.node == b.rival.node && time.Since(last.at) < s.Lifetime+2*interval
 	return onlyKernel && !stoodIn && !s.Keeping && e.reportsProgram(b.rival.node)

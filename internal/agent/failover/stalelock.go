@@ -45,7 +45,9 @@ func (l *staleLock) noteSignal(from station, holder string, index uint64, period
 // the lock changes, or once the kernel of a killed owner would have removed the address. answered is when the address was last
 // heard.
 func (e *Elector) stepStaleLock(ctx context.Context, keys *kv.State, s LocalState, answered time.Time) time.Duration {
-	l, lock, period := &e.staleLock, keys.Locks[e.name], e.cluster.period()
+	l := &e.staleLock
+	lock := keys.Locks[e.name]
+	period := e.cluster.period()
 	// Just after this host has stolen the lock, the keys may still name the victim. An open Clearance shows that this host is
 	// the holder.
 	othersHold := lock.Session != "" && lock.Record.Node != e.cluster.locks.Node() && !e.clearing.Load()
@@ -56,7 +58,8 @@ func (e *Elector) stepStaleLock(ctx context.Context, keys *kv.State, s LocalStat
 	switch {
 	case time.Now().Before(l.due):
 	case l.polledAt.IsZero():
-		l.polledAt, l.due = time.Now(), time.Now().Add(answerTime)
+		l.polledAt = time.Now()
+		l.due = time.Now().Add(answerTime)
 		e.messenger.tell(ctx, signal{kind: kindPoll}, l.owner)
 	default:
 		if answered.Before(l.polledAt) && e.mayBid(keys, s) {

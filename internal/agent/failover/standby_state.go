@@ -111,7 +111,8 @@ func (s *standbyState) noteLoss(l Loss) {
 	s.noteGone(l.From)
 	delete(s.watch.claimants, l.From)
 	if !s.ownerLost() || s.vacancy.loss.Cause == Unanswered {
-		s.vacancy.loss, s.vacancy.lossSeenAt = l, time.Now()
+		s.vacancy.loss = l
+		s.vacancy.lossSeenAt = time.Now()
 	}
 }
 
@@ -119,5 +120,6 @@ func (s *standbyState) noteLoss(l Loss) {
 // longestRetry.
 func (s *standbyState) backOffUnwitnessed() {
 	s.vacancy.unwitnessed = min(max(2*s.vacancy.unwitnessed, interval), longestRetry)
-	s.quietUntil, s.vacancy.silentSince = time.Now().Add(s.vacancy.unwitnessed), time.Time{}
+	s.quietUntil = time.Now().Add(s.vacancy.unwitnessed)
+	s.vacancy.silentSince = time.Time{}
 }
