@@ -23,7 +23,7 @@ type EndKind int
 
 // The kinds of ends.
 const (
-	Stopped     EndKind = iota // the context of Hold ended
+	Stopped     EndKind = iota // the context of Acquire ended
 	Transferred                // the lock is a successor's, as intended
 	Released                   // an operator requested it, or pinned the lock to nobody
 	SteppedDown                // the function ended by itself
@@ -63,8 +63,8 @@ func deferTransfer(record kv.Record, reason error) End {
 	return end
 }
 
-// Result is what is left by the function that Hold runs. The zero Result is that of a
-// function whose context ended and that undid everything.
+// Result tells [Held.Release] how the caller has stopped serving. The zero Result says that the hold's context has ended,
+// and that the caller has undone everything.
 type Result struct {
 	// Reason is why the function ended by itself; nil: its context ended.
 	Reason error

@@ -263,7 +263,7 @@ func withDeadSuccessor(b *instance, leave func(stop func()), meanwhile func()) {
 	b.consul.Begin("s2", sessionName)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	end := b.contender(ours).Hold(ctx, func(ctx context.Context, h *Held) Result {
+	end := holdWhile(ctx, b.contender(ours), func(ctx context.Context, h *Held) Result {
 		h.Bound(0)
 		member := kv.Member{Node: "h2", Session: "s2", VIPs: map[string]int{ours.Name: 100}}
 		b.consul.Put("p/.members/h2", string(member.Encode()), "s2")

@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
@@ -19,8 +20,8 @@ const (
 	pruneSlot = 50 * time.Millisecond
 )
 
-// holdLoop does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. While the
-// caller's function runs, the goroutine of run owns it; before and after, that of Hold does. At most one write is under way,
+// holdLoop does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. From begin
+// to end, the goroutine of run owns it; before and after, that of Acquire does. At most one write is under way,
 // so that each can be conditional on the one before. The write has its own goroutine, so that a hanging request cannot hide
 // the loss of the lock.
 type holdLoop struct {
@@ -28,7 +29,11 @@ type holdLoop struct {
 	key     heldKey
 	records records
 
-	stop       context.Context // the context of Contender.Hold
+	// Set by begin.
+	stop           context.Context // the context of Acquire
+	running        sync.WaitGroup  // for the goroutine of run
+	unwatchSession func() bool     // stops the context.AfterFunc that ends the hold with its session
+
 	pending    pendingTransfer
 	result     chan writeResult        // of the write under way
 	writing    bool                    // a write is under way
@@ -75,12 +80,13 @@ func (h *holdLoop) publishKeep() {
 
 // run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not
 // ours, or that no node may have it.
-func (h *holdLoop) run(stop context.Context) {
+func (h *holdLoop) run() {
 	held := h.held
-	h.stop, h.result, h.failures = stop, make(chan writeResult, 1), failurelog.New(h.key.log, "writing the record")
+	h.result = make(chan writeResult, 1)
+	h.failures = failurelog.New(h.key.log, "writing the record")
 	h.pending.timer, h.stopTimer, h.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(held.session.ttl/2)
 	defer h.close()
-	stopped, bound := stop.Done(), held.bound
+	stopped, bound := h.stop.Done(), held.bound
 	var prune <-chan time.Time
 	for held.run.Err() == nil {
 		stack.Borrow(h.step)

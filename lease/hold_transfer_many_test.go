@@ -23,7 +23,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[EndKind]int {
 		var holding sync.WaitGroup
 		for i := range n {
 			c := on.process.Contend(Lock{Name: strconv.Itoa(i)})
-			holding.Go(func() { ends <- c.Hold(ctx, serveUntilTheEnd).Kind })
+			holding.Go(func() { ends <- holdWhile(ctx, c, serveUntilTheEnd).Kind })
 		}
 		synctest.Sleep(5 * time.Second)
 		return func() { on.process.Leave(); cancel(); holding.Wait() }

@@ -103,7 +103,7 @@ func TestPrepareIsForServedLocks(t *testing.T) {
 		c := b.contender(p.lock(time.Hour))
 		running, ended := make(chan struct{}), make(chan End)
 		go func() {
-			ended <- c.Hold(ctx, func(ctx context.Context, _ *Held) Result {
+			ended <- holdWhile(ctx, c, func(ctx context.Context, _ *Held) Result {
 				close(running)
 				<-ctx.Done()
 				return Result{}

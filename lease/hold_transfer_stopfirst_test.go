@@ -22,7 +22,7 @@ func stoppingFirst(t *testing.T, result Result, test func(end End, next *Held)) 
 		c, ended := b.process.Contend(ours), make(chan End)
 		defer c.Close()
 		go func() {
-			ended <- c.Hold(ctx, func(ctx context.Context, h *Held) Result {
+			ended <- holdWhile(ctx, c, func(ctx context.Context, h *Held) Result {
 				h.Bound(0)
 				<-ctx.Done()
 				time.Sleep(time.Second)

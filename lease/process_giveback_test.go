@@ -27,7 +27,7 @@ func (b *instance) contendUnserved(lock Lock) (end func(why error)) {
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	c, ended := b.contender(lock), make(chan End, 1)
 	go func() {
-		ended <- c.Hold(ctx, func(ctx context.Context, _ *Held) Result {
+		ended <- holdWhile(ctx, c, func(ctx context.Context, _ *Held) Result {
 			<-ctx.Done()
 			return Result{}
 		})

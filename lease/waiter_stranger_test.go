@@ -41,7 +41,7 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 				c := b.contender(lock)
 				for range tt.waits {
 					began := time.Now()
-					c.Hold(b.t.Context(), func(_ context.Context, h *Held) Result {
+					holdWhile(b.t.Context(), c, func(_ context.Context, h *Held) Result {
 						waits = append(waits, time.Since(began).Round(s))
 						assert.False(b.t, asking, "the question outlasts the wait")
 						assert.True(b.t, h.Vacant, "another machine may have replaced the stranger")

@@ -88,7 +88,7 @@ func TestAHookThatTheEndOfItsHoldKillsHasNotFailed(t *testing.T) {
 func TestABusyHostGivesUpAnAddressThatItCannotAttach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")
-		v.fitness.arrived(&lease.Held{Busy: true})
+		v.fitness.arrived(&lease.Acquisition{Busy: true})
 		v.Require(CheckResults{Warning: errTest})
 		require.True(t, v.lock().Busy)
 		failHold(v, attachTries)
