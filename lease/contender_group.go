@@ -38,7 +38,7 @@ type acceptance struct {
 // eachOfGroup calls f for every held lock that is placed with c, including c, and wakes it. The caller
 // holds the mutex of contenders.
 func (c *Contender) eachOfGroup(s *kv.State, f func(*groupState)) {
-	for _, name := range s.Together(c.name) {
+	for _, name := range s.Together(c.lock.Name) {
 		if other := c.process.contenders.byName[name]; other != nil && other.held {
 			f(&other.group)
 			other.news.Set()
@@ -54,7 +54,7 @@ func (c *Contender) withGroup(s *kv.State, next kv.Transfer) kv.Transfer {
 	f := &c.group
 	f.served = true
 	if f.accepted != nil {
-		if requested := s.Requested(c.name, c.process.Node(), f.accepted.request); requested.Reason != nil {
+		if requested := s.Requested(c.lock.Name, c.process.Node(), f.accepted.request); requested.Reason != nil {
 			return requested
 		}
 		f.accepted = nil
@@ -77,7 +77,7 @@ func (c *Contender) endGroupDelay(s *kv.State, due kv.Transfer) bool {
 	if due.Delay == 0 || due.Equal(c.group.due) {
 		return true
 	}
-	if errors.Is(due.Reason, kv.ErrPreempted) && slices.ContainsFunc(s.Together(c.name), func(name string) bool {
+	if errors.Is(due.Reason, kv.ErrPreempted) && slices.ContainsFunc(s.Together(c.lock.Name), func(name string) bool {
 		other := all.byName[name]
 		return other != nil && other.held && !other.group.served
 	}) {
@@ -144,7 +144,7 @@ func (c *Contender) joinAcceptance(s *kv.State, index uint64) (a *acceptance, re
 	if a != nil {
 		return a, nil
 	}
-	requests = s.RequestsOf(c.name, c.process.Node())
+	requests = s.RequestsOf(c.lock.Name, c.process.Node())
 	if len(requests) == 0 || s.Requests[requests[0]].Index != index {
 		return nil, nil
 	}

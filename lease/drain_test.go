@@ -21,7 +21,7 @@ func (b *instance) drain(node string) {
 func (b *instance) undrain(node string) { b.consul.Delete("p/.drain/" + node) }
 
 func TestDrain(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		began := time.Now()
 		b.drain("h1")
 		next.acquired()
@@ -46,8 +46,8 @@ func TestDrain(t *testing.T) {
 }
 
 func TestDrainMovesNothingElse(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
-		other := Lock{Name: "10.77.0.101", Priority: 100}
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Hold) {
+		other := testLock{Name: "10.77.0.101", Priority: 100}
 		theirs := o.holdLock(other)
 		theirs.acquired()
 		standby := b.holdLock(other)
@@ -112,7 +112,7 @@ func TestDrainedNodeServesUntilASuccessorComes(t *testing.T) {
 func TestAllMembersDrained(t *testing.T) {
 	for name, order := range map[string][]string{"the owner first": {"h1", "h2"}, "the owner last": {"h2", "h1"}} {
 		t.Run(name, func(t *testing.T) {
-			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 				for _, node := range order {
 					b.drain(node)
 					synctest.Wait()
@@ -134,7 +134,7 @@ func TestAllMembersDrained(t *testing.T) {
 }
 
 func TestDrainOutlivesTheProcess(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Hold) {
 		b.drain("h2")
 		next.stops("stopped")
 		require.NoError(t, o.stop())
@@ -153,7 +153,7 @@ func TestDrainOutlivesTheProcess(t *testing.T) {
 
 // A transfer that reaches a node which cannot take the lock goes back to its owner.
 func TestDrainedNodeReturnsATransfer(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Hold) {
 		b.drain("h1")
 		next.acquired()
 		h.ends(Transferred)
@@ -174,7 +174,7 @@ func TestDrainedNodeReturnsATransfer(t *testing.T) {
 }
 
 func TestDrainRetriesTheTransfer(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		var tries atomic.Int32
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			if strings.Contains(body(r), `"Verb":"unlock"`) && tries.Add(1) == 1 {
@@ -195,7 +195,7 @@ func TestDrainRetriesTheTransfer(t *testing.T) {
 func TestPinnedToADrainedNode(t *testing.T) {
 	for _, node := range []string{"h1", "h2"} {
 		t.Run(node, func(t *testing.T) {
-			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 				b.drain(node)
 				if node == "h1" {
 					next.acquired()
@@ -217,7 +217,7 @@ func TestPinnedToADrainedNode(t *testing.T) {
 }
 
 func TestDrainedNodeKeepsAPinnedLock(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		b.consul.Put(pinKey, "h1", "")
 		b.drain("h1")
 		synctest.Sleep(time.Minute)

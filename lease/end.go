@@ -38,10 +38,10 @@ type End struct {
 	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Result].Reason with SteppedDown,
 	// and the cause of the context with Stopped.
 	Reason error
-	// Outage, with LockLost or SessionLost, says that Consul has recently failed to answer. In [Held.Ended] it also says that
-	// Consul has shown no other holder. With [Lock].Failover, a holder that has not bound the address does not count.
+	// Outage, with LockLost or SessionLost, says that Consul has recently failed to answer. In [Hold.Ended] it also says that
+	// Consul has shown no other holder. With [Settings].Failover, a holder that has not bound the address does not count.
 	Outage bool
-	// Paused, with LockLost or SessionLost in [Held.Ended], says that this process was just paused for long enough to let its
+	// Paused, with LockLost or SessionLost in [Hold.Ended], says that this process was just paused for long enough to let its
 	// check expire. The expiry shows late, so this is set even if Consul has confirmed the lock after the pause.
 	Paused bool
 	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
@@ -63,7 +63,7 @@ func deferTransfer(record kv.Record, reason error) End {
 	return end
 }
 
-// Result tells [Held.Release] how the caller has stopped serving. The zero Result says that the hold's context has ended,
+// Result tells [Hold.Release] how the caller has stopped serving. The zero Result says that the hold's context has ended,
 // and that the caller has undone everything.
 type Result struct {
 	// Reason is why the function ended by itself; nil: its context ended.

@@ -17,7 +17,7 @@ import (
 
 func TestAMemberPublishesFailover(t *testing.T) {
 	bubble(t, func(b *instance) {
-		for want, lock := range map[string]Lock{
+		for want, lock := range map[string]testLock{
 			"":                         {Name: vip, Failover: true, Ineligible: assert.AnError},
 			"h1 has another on_outage": {Name: vip},
 			"h1: the cap is set":       {Name: vip, Failover: true, FailoverOff: "the cap is set"},
@@ -96,9 +96,9 @@ func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
 		b.holdLock(ours).acquired()
 		v := observed{State: &kv.State{Members: map[string]kv.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
 		for reason, want := range map[error]bool{kv.ErrServed: false, kv.ErrUnfit: true} {
-			h := &Held{process: b.process, Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1}}
+			h := &Hold{process: b.process, Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1}}
 			h.Previous.Explain(reason)
-			_, transfers := (&holdLoop{held: h}).standIn(v, &Lock{Name: vip, ServedBy: "h2"})
+			_, transfers := (&maintainer{lock: &Lock{Name: vip}, hold: h}).standIn(v, &Terms{ServedBy: "h2"})
 			assert.Equal(t, want, transfers, reason)
 		}
 	})
@@ -136,7 +136,7 @@ func TestAFreeLockIsLeftToTheNodeThatServes(t *testing.T) {
 			lock.ServedBy = "h2"
 			h := b.holdLock(lock)
 			c := b.contenders[vip]
-			defer time.AfterFunc(serves, func() { c.Set(ours) }).Stop()
+			defer time.AfterFunc(serves, func() { c.Set(ours.Terms) }).Stop()
 			synctest.Sleep(time.Second)
 			assert.Contains(t, c.Waiting(), "h2")
 			h.acquired()

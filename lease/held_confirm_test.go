@@ -37,7 +37,7 @@ func TestGaps(t *testing.T) {
 // One read serves all locks.
 func TestAPauseIsFollowedByARead(t *testing.T) {
 	bubble(t, func(b *instance) {
-		first, second := b.hold(), b.holdLock(Lock{Name: "10.77.0.101"})
+		first, second := b.hold(), b.holdLock(testLock{Name: "10.77.0.101"})
 		held, other := first.acquired(), second.acquired()
 		synctest.Wait()
 		require.True(t, held.Certain())
@@ -193,7 +193,7 @@ func TestAHandoverAmongManyKeysIsConfirmedByReadingOneKey(t *testing.T) {
 		h.acquired()
 		o := b.second()
 		time.AfterFunc(3*time.Second, func() { h.cancel(errors.New("done")) })
-		end := o.run(ours, func(ctx context.Context, held *Held) Result {
+		end := o.run(ours, func(ctx context.Context, held *Hold) Result {
 			time.Sleep(2 * time.Second)
 			lists := b.slowProofs()
 			assert.NoError(b.t, held.Confirm(ctx, held.Now()))

@@ -11,14 +11,14 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// heldKey is the key of a held lock, as this process has last written or seen it. It belongs to the hold.
-type heldKey struct {
+// ownedKey is the key of a held lock, as this process has last written or seen it. It belongs to the hold.
+type ownedKey struct {
 	process *Process
 	session *session
 	name    string
 	log     hclog.Logger
-	known   *watermark            // of the Held
-	wanted  *latest.Latest[*Lock] // of the Contender
+	known   *watermark             // of the Hold
+	terms   *latest.Latest[*Terms] // of the Contender
 
 	written  writeID       // the write on which the next one is conditional
 	seen     time.Duration // when the query was sent that last showed the lock as ours
@@ -26,7 +26,7 @@ type heldKey struct {
 }
 
 // verify compares the key with the latest State. It returns true if the hold has to end at once.
-func (k *heldKey) verify(v observed) (End, bool) {
+func (k *ownedKey) verify(v observed) (End, bool) {
 	// A State from before our last write says nothing about this hold.
 	if v.State == nil || !k.written.shownBy(v.State) {
 		return End{}, false
@@ -50,7 +50,7 @@ func (k *heldKey) verify(v observed) (End, bool) {
 }
 
 // lost explains why the hold is over, given a key l that is no longer as we wrote it.
-func (k *heldKey) lost(l kv.Lock) End {
+func (k *ownedKey) lost(l kv.Lock) End {
 	node := k.process.Node()
 	stolen := l.Record.TookFrom == node || (l.Record.Unheard != nil && l.Record.Unheard.Node == node) // or taken back
 	lost := func(how string) End { return End{Kind: LockLost, Reason: fmt.Errorf("%w: %s", ErrLockLost, how)} }
@@ -76,8 +76,8 @@ func (k *heldKey) lost(l kv.Lock) End {
 	}
 	// With Failover, we may go on serving if the new holder has not bound the address: it waits for us, and returns the lock.
 	end := lost("session " + l.Session + " holds it")
-	lock, _ := k.wanted.Get()
-	end.Outage = lock.Failover && len(l.Record.Before) > 0 && k.process.recentOutage()
+	terms, _ := k.terms.Get()
+	end.Outage = terms.Failover && len(l.Record.Before) > 0 && k.process.recentOutage()
 	return end
 }
 
@@ -89,7 +89,7 @@ func followedCrash(r kv.Record) bool {
 // checkSeen ends the hold if no State has shown the lock for the session's TTL, and otherwise returns when to check
 // again. Renewals prove the session, not the lock, so an owner must not serve for ever while only its watch fails. If
 // renewals fail too, the hold deadline ends the hold. mayKeep says that the address may be kept through an outage.
-func (k *heldKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over bool) {
+func (k *ownedKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over bool) {
 	ttl, now := k.session.ttl, k.process.now()
 	switch age := now - k.seen; {
 	case age < ttl/2:

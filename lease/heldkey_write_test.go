@@ -58,8 +58,8 @@ func (b *instance) detainAnd(happens func()) (arrive func()) {
 }
 
 // served is a hold's function that serves and ends at once.
-func served(why error) func(context.Context, *Held) Result {
-	return func(_ context.Context, h *Held) Result {
+func served(why error) func(context.Context, *Hold) Result {
+	return func(_ context.Context, h *Hold) Result {
 		h.Bound(0)
 		return Result{Reason: why}
 	}
@@ -87,7 +87,7 @@ func TestLateTransferIsIgnored(t *testing.T) {
 	bubble(t, func(b *instance) {
 		fail, result := make(chan error), make(chan End)
 		go func() {
-			result <- b.run(ours, func(_ context.Context, h *Held) Result {
+			result <- b.run(ours, func(_ context.Context, h *Hold) Result {
 				h.Bound(0)
 				return Result{Reason: <-fail}
 			})
@@ -119,7 +119,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 	bubble(t, func(b *instance) {
 		why := errors.New("carrier lost")
 		var once sync.Once
-		end := b.run(ours, func(_ context.Context, h *Held) Result {
+		end := b.run(ours, func(_ context.Context, h *Hold) Result {
 			h.Bound(0)
 			b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
 				if r.URL.Path == "/v1/kv/p/" {
@@ -152,7 +152,7 @@ func TestReleaseWithoutAnAnswerAndAnOldState(t *testing.T) {
 func TestReleaseLeavesALaterTransfer(t *testing.T) {
 	bubble(t, func(b *instance) {
 		var once sync.Once
-		b.run(ours, func(_ context.Context, h *Held) Result {
+		b.run(ours, func(_ context.Context, h *Hold) Result {
 			h.Bound(0)
 			transferred := kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Session: h.session.id}
 			b.consul.On(func(_ http.ResponseWriter, r *http.Request) bool {
@@ -174,7 +174,7 @@ func TestOverwrittenAndUnclean(t *testing.T) {
 		serving := make(chan struct{})
 		ended := make(chan End, 1)
 		go func() {
-			ended <- b.run(ours, func(ctx context.Context, h *Held) Result {
+			ended <- b.run(ours, func(ctx context.Context, h *Hold) Result {
 				h.Bound(0)
 				close(serving)
 				<-ctx.Done()
@@ -204,7 +204,7 @@ func TestServersWithAnotherHistory(t *testing.T) {
 }
 
 func TestNoTransferToAnEndedSession(t *testing.T) {
-	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, o *instance, h, next *holdCall, _ *Hold) {
 		// The successor gets no answer about its session until it gives the session up, while
 		// Consul keeps it for twice the TTL.
 		old := b.consul.Get("p/.members/h2").Session
@@ -263,7 +263,7 @@ func withDeadSuccessor(b *instance, leave func(stop func()), meanwhile func()) {
 	b.consul.Begin("s2", sessionName)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	end := holdWhile(ctx, b.contender(ours), func(ctx context.Context, h *Held) Result {
+	end := holdWhile(ctx, b.contender(ours), func(ctx context.Context, h *Hold) Result {
 		h.Bound(0)
 		member := kv.Member{Node: "h2", Session: "s2", VIPs: map[string]int{ours.Name: 100}}
 		b.consul.Put("p/.members/h2", string(member.Encode()), "s2")

@@ -20,13 +20,14 @@ const (
 	pruneSlot = 50 * time.Millisecond
 )
 
-// holdLoop does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. From begin
+// maintainer does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. From begin
 // to end, the goroutine of run owns it; before and after, that of Acquire does. At most one write is under way,
 // so that each can be conditional on the one before. The write has its own goroutine, so that a hanging request cannot hide
 // the loss of the lock.
-type holdLoop struct {
-	held    *Held
-	key     heldKey
+type maintainer struct {
+	hold    *Hold
+	lock    *Lock // of the Contender
+	key     ownedKey
 	records records
 
 	// Set by begin.
@@ -49,7 +50,7 @@ type holdLoop struct {
 	seenDue      bool        // it has fired
 
 	// These close when step has to run again. stateChanged is set only until the watch shows our last write.
-	stateChanged, wantedChanged <-chan struct{}
+	stateChanged, termsChanged <-chan struct{}
 }
 
 // writeResult is what the goroutine of a write reports to run.
@@ -65,110 +66,110 @@ type writeResult struct {
 
 // acquired records that our write has acquired the lock at index. sent is when the request that proves it was sent, and took
 // is the duration of the write.
-func (h *holdLoop) acquired(index uint64, sent, took time.Duration) *holdLoop {
-	h.records.committed, h.key.written.index, h.key.seen, h.held.Committed = true, index, max(h.key.seen, sent), took
-	h.held.known.Set(sent)
-	return h
+func (m *maintainer) acquired(index uint64, sent, took time.Duration) *maintainer {
+	m.records.committed, m.key.written.index, m.key.seen, m.hold.Committed = true, index, max(m.key.seen, sent), took
+	m.hold.known.Set(sent)
+	return m
 }
 
-// publishKeep updates [Held.Keeps] after the current record was committed.
-func (h *holdLoop) publishKeep() {
-	if nonce := h.records.current.Keep; nonce != h.held.Keeps() {
-		h.held.keeps.Set(committedKeep{nonce, h.key.written})
+// publishKeep updates [Hold.Keeps] after the current record was committed.
+func (m *maintainer) publishKeep() {
+	if nonce := m.records.current.Keep; nonce != m.hold.Keeps() {
+		m.hold.keeps.Set(committedKeep{nonce, m.key.written})
 	}
 }
 
 // run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not
 // ours, or that no node may have it.
-func (h *holdLoop) run() {
-	held := h.held
-	h.result = make(chan writeResult, 1)
-	h.failures = failurelog.New(h.key.log, "writing the record")
-	h.pending.timer, h.stopTimer, h.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(held.session.ttl/2)
-	defer h.close()
-	stopped, bound := h.stop.Done(), held.bound
+func (m *maintainer) run() {
+	hold := m.hold
+	m.result = make(chan writeResult, 1)
+	m.failures = failurelog.New(m.key.log, "writing the record")
+	m.pending.timer, m.stopTimer, m.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(hold.session.ttl/2)
+	defer m.close()
+	stopped, bound := m.stop.Done(), hold.bound
 	var prune <-chan time.Time
-	for held.run.Err() == nil {
-		stack.Borrow(h.step)
-		held.contender.setIdle(h.mayPrune && !h.writing && !h.prepared && held.run.Err() == nil)
+	for hold.run.Err() == nil {
+		stack.Borrow(m.step)
+		hold.contender.setIdle(m.mayPrune && !m.writing && !m.prepared && hold.run.Err() == nil)
 		select {
-		case <-h.stateChanged:
-		case <-held.contender.news:
-		case <-h.wantedChanged:
+		case <-m.stateChanged:
+		case <-hold.contender.news:
+		case <-m.termsChanged:
 		case <-bound:
-			bound, prune = nil, time.After(h.pruneIn())
+			bound, prune = nil, time.After(m.pruneIn())
 		case <-prune:
-			prune, h.mayPrune = h.silenceEnds(), true
-		case <-h.pending.timer.C:
-			h.pending.due = true
-		case r := <-h.result:
-			h.onResult(r)
-		case <-h.seenTimer.C:
-			h.seenDue = true
+			prune, m.mayPrune = m.silenceEnds(), true
+		case <-m.pending.timer.C:
+			m.pending.due = true
+		case r := <-m.result:
+			m.onResult(r)
+		case <-m.seenTimer.C:
+			m.seenDue = true
 		case <-stopped:
 			stopped = nil
-			h.beginStop()
-		case <-h.stopTimer.C:
+			m.beginStop()
+		case <-m.stopTimer.C:
 			// A transfer under way has the same deadline, and only its result tells whether it was sent.
-			if h.key.underWay == nil {
-				held.finish(h.stopEnd())
+			if m.key.underWay == nil {
+				hold.finish(m.stopEnd())
 			}
-		case <-held.run.Done():
+		case <-hold.run.Done():
 		}
 	}
 }
 
 // close waits for the write under way.
-func (h *holdLoop) close() {
-	h.held.contender.setIdle(false)
-	h.pending.timer.Stop()
-	h.stopTimer.Stop()
-	h.seenTimer.Stop()
-	if h.writing {
-		h.onResult(<-h.result)
+func (m *maintainer) close() {
+	m.hold.contender.setIdle(false)
+	m.pending.timer.Stop()
+	m.stopTimer.Stop()
+	m.seenTimer.Stop()
+	if m.writing {
+		m.onResult(<-m.result)
 	}
 }
 
 // step ends the hold or starts the write that is due.
-func (h *holdLoop) step() {
-	v, stateChanged := h.held.process.latest.Get()
-	if v.State != nil && h.key.written.shownBy(v.State) {
+func (m *maintainer) step() {
+	v, stateChanged := m.hold.process.latest.Get()
+	if v.State != nil && m.key.written.shownBy(v.State) {
 		stateChanged = nil
 	}
-	lock, wantedChanged := h.held.contender.wanted.Get()
-	h.stateChanged, h.wantedChanged = stateChanged, wantedChanged
-	history := h.key.written.history
-	end, over := h.key.verify(v)
-	if h.key.written.history != history && !v.Locks[h.key.name].Record.Same(h.records.current) {
-		h.records.committed = false // a restored snapshot has brought an earlier record back
+	terms, termsChanged := m.hold.contender.terms.Get()
+	m.stateChanged, m.termsChanged = stateChanged, termsChanged
+	history := m.key.written.history
+	end, over := m.key.verify(v)
+	if m.key.written.history != history && !v.Locks[m.key.name].Record.Same(m.records.current) {
+		m.records.committed = false // a restored snapshot has brought an earlier record back
 	}
-	if h.seenDue && !over {
+	if m.seenDue && !over {
 		var wait time.Duration
-		wait, end, over = h.key.checkSeen(h.held.Keeps() != "")
-		h.seenTimer.Reset(wait)
-		h.seenDue = false
+		wait, end, over = m.key.checkSeen(m.hold.Keeps() != "")
+		m.seenTimer.Reset(wait)
+		m.seenDue = false
 	}
-	if over && end.Kind == Released && h.mustPrepare(lock) {
-		h.prepare(lock, end.Reason)
+	if over && end.Kind == Released && m.mustPrepare(terms) {
+		m.prepare(terms, end.Reason)
 	} else if over {
-		h.held.finish(end)
+		m.hold.finish(end)
 		return
 	}
-	h.write(v, lock)
+	m.write(v, terms)
 }
 
 // pruneIn is how long after the bind the previous owners are removed from the record.
-func (h *holdLoop) pruneIn() time.Duration {
+func (m *maintainer) pruneIn() time.Duration {
 	delay := pruneDelay
-	if h.held.Previous.State == kv.RecordHandover {
+	if m.hold.Previous.State == kv.RecordHandover {
 		delay = pruneSlot
 	}
 	return inSlot(delay)
 }
 
 // silenceEnds fires when the record need not name silent owners any more. It is nil if there are none.
-func (h *holdLoop) silenceEnds() <-chan time.Time {
-	if _, left := h.held.silent.get(); left > 0 {
+func (m *maintainer) silenceEnds() <-chan time.Time {
+	if _, left := m.hold.silent.get(); left > 0 {
 		return time.After(inSlot(left + pruneSlot))
 	}
 	return nil
@@ -180,79 +181,79 @@ func inSlot(delay time.Duration) time.Duration {
 }
 
 // shownBy reports whether v shows this hold. After a steal, an older State could make us hand the lock back to the dead host.
-func (h *holdLoop) shownBy(v observed) bool {
-	return v.State != nil && (v.Locks[h.key.name].Session == h.held.session.id || h.key.written.shownBy(v.State))
+func (m *maintainer) shownBy(v observed) bool {
+	return v.State != nil && (v.Locks[m.key.name].Session == m.hold.session.id || m.key.written.shownBy(v.State))
 }
 
 // write starts the write that is due, unless one is under way.
-func (h *holdLoop) write(v observed, lock *Lock) {
-	held, r := h.held, &h.records
-	if h.writing || held.run.Err() != nil {
+func (m *maintainer) write(v observed, terms *Terms) {
+	hold, r := m.hold, &m.records
+	if m.writing || hold.run.Err() != nil {
 		return
 	}
-	served := held.isBound()
-	if served && h.shownBy(v) && !h.stopping() {
-		h.pending.update(h.nextTransfer(v, lock))
-		if h.pending.due && lock.Group != "" && !held.contender.endGroupDelay(v.State, h.pending.Transfer) {
-			h.pending.due = false
-			h.pending.timer.Reset(retryDelay)
+	served := hold.isBound()
+	if served && m.shownBy(v) && !m.stopping() {
+		m.pending.update(m.nextTransfer(v, terms))
+		if m.pending.due && terms.Group != "" && !hold.contender.endGroupDelay(v.State, m.pending.Transfer) {
+			m.pending.due = false
+			m.pending.timer.Reset(retryDelay)
 		}
 	}
-	stays := held.process.contenders.restarting.Load() && !h.prepared // the next process transfers the lock
-	leaving := h.stopping() || (served && h.pending.due && !stays)
+	stays := hold.process.contenders.restarting.Load() && !m.prepared // the next process transfers the lock
+	leaving := m.stopping() || (served && m.pending.due && !stays)
 	if !leaving {
-		h.undoPrepare(lock)
+		m.undoPrepare()
 	}
-	switch standIn, ok := h.standIn(v, lock); {
+	switch standIn, ok := m.standIn(v, terms); {
 	case ok:
-		held.finish(deferTransfer(r.handover(standIn, kv.ErrServed), kv.ErrServed))
-	case leaving && h.mustPrepare(lock):
-		h.prepare(lock, h.leavingReason())
-	case h.stopping():
-		h.transferAtStop(v)
+		hold.finish(deferTransfer(r.handover(standIn, kv.ErrServed), kv.ErrServed))
+	case leaving && m.mustPrepare(terms):
+		m.prepare(terms, m.leavingReason())
+	case m.stopping():
+		m.transferAtStop(v)
 	case leaving:
-		h.transferPending(v, lock)
-	case !r.committed || (h.mayPrune && r.namesTooMany()) || lock.Owner != r.current.Owner || lock.Keep != (r.current.Keep != ""),
-		served && lock.Attaching != r.current.Attaching:
-		record, written := r.updated(lock.Owner), h.key.written
+		m.transferPending(v, terms)
+	case !r.committed || (m.mayPrune && r.namesTooMany()) || terms.Owner != r.current.Owner || terms.Keep != (r.current.Keep != ""),
+		served && terms.Attaching != r.current.Attaching:
+		record, written := r.updated(terms.Owner), m.key.written
 		if served { // before that, the caller may not know yet that the previous process has attached the address
-			record.Attaching = lock.Attaching
+			record.Attaching = terms.Attaching
 		}
-		record.Keep = lock.keepValue(record.Keep)
-		h.start(held.run, func(ctx context.Context) writeResult { return h.key.rewrite(ctx, record, written, h.failures) })
+		record.Keep = terms.keepValue(record.Keep)
+		m.start(hold.run, func(ctx context.Context) writeResult { return m.key.rewrite(ctx, record, written, m.failures) })
 	}
 }
 
 // start runs a write in a goroutine of its own.
-func (h *holdLoop) start(ctx context.Context, write func(context.Context) writeResult) {
-	h.writing = true
-	go func() { h.result <- write(ctx) }()
+func (m *maintainer) start(ctx context.Context, write func(context.Context) writeResult) {
+	m.writing = true
+	go func() { m.result <- write(ctx) }()
 }
 
 // onResult applies the result of the write that was under way.
-func (h *holdLoop) onResult(r writeResult) {
-	h.writing, h.key.underWay = false, nil
-	if h.abort != nil {
-		h.abort(nil)
-		h.abort = nil
+func (m *maintainer) onResult(r writeResult) {
+	m.writing, m.key.underWay = false, nil
+	if m.abort != nil {
+		m.abort(nil)
+		m.abort = nil
 	}
-	h.key.written.index, h.passedOver = cmp.Or(r.index, h.key.written.index), cmp.Or(r.passedOver, h.passedOver)
+	m.key.written.index, m.passedOver = cmp.Or(r.index, m.key.written.index), cmp.Or(r.passedOver, m.passedOver)
 	if r.record != nil {
-		h.records.current, h.records.committed = *r.record, true
-		h.publishKeep()
-		h.held.known.advance(r.sent)
+		m.records.current, m.records.committed = *r.record, true
+		m.publishKeep()
+		m.hold.known.advance(r.sent)
 	}
 	if r.end != nil {
-		h.held.finish(*r.end)
+		m.hold.finish(*r.end)
 	}
 	if r.prepared {
-		h.prepared = true
-		if h.stopping() {
-			h.stopWithin(h.held.process.contenders.transferTime())
+		m.prepared = true
+		if m.stopping() {
+			m.stopWithin(m.hold.process.contenders.transferTime())
 		}
 	}
 	if r.refused {
-		h.held.contender.forgetRequest()
-		h.pending.timer.Reset(max(retryDelay, h.pending.left()))
+		m.hold.contender.forgetRequest()
+		m.pending.timer.Reset(max(retryDelay, m.pending.left()))
 	}
 }

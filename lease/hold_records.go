@@ -9,23 +9,23 @@ import (
 
 // records makes the records that one hold writes. It belongs to the hold.
 type records struct {
-	held      *Held
+	hold      *Hold
 	current   kv.Record // as it is in the key, or is about to be
 	committed bool      // current is in the key
 }
 
 // stolenFrom marks the record as a steal, so that node, if it is alive, can tell that from an unexplained loss of its lock.
 func (r *records) stolenFrom(node string) {
-	r.held.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, kv.ReasonHostDead, string(cause.DeadHost)
-	r.current.Moved = r.held.Previous.MovedFrom(node, 0)
+	r.hold.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, kv.ReasonHostDead, string(cause.DeadHost)
+	r.current.Moved = r.hold.Previous.MovedFrom(node, 0)
 }
 
 // previousOwners returns the other hosts that may have the address now.
 func (r *records) previousOwners() kv.PreviousOwners {
-	if !r.held.isBound() {
-		return r.held.Previous.PreviousOwners()
+	if !r.hold.isBound() {
+		return r.hold.Previous.PreviousOwners()
 	}
-	silent, _ := r.held.silent.get()
+	silent, _ := r.hold.silent.get()
 	return silent
 }
 
@@ -42,8 +42,8 @@ func (r *records) namesTooMany() bool {
 func (r *records) updated(owner kv.Owner) kv.Record {
 	record := r.current
 	record.Owner = owner
-	if r.held.isBound() {
-		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.held.moved
+	if r.hold.isBound() {
+		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.hold.moved
 	}
 	return record
 }
@@ -51,15 +51,15 @@ func (r *records) updated(owner kv.Owner) kv.Record {
 // handover is the record of a transfer while this process serves. Unlike a held record it lists an unknown silent host too,
 // which costs nothing if the successor is ready in time.
 func (r *records) handover(to kv.Candidate, reason error) kv.Record {
-	held := r.held
-	lock, _ := held.contender.wanted.Get()
-	silent, _ := held.silent.get()
+	hold := r.hold
+	terms, _ := hold.contender.terms.Get()
+	silent, _ := hold.silent.get()
 	record := r.current.Next(kv.Record{
-		State: kv.RecordHandover, From: held.process.Node(), Node: to.Node, Owner: lock.Owner, Session: to.Session,
-		TTL: held.process.cfg.SessionTTL.String(), Version: held.process.cfg.Version, Nonce: newNonce(),
+		State: kv.RecordHandover, From: hold.process.Node(), Node: to.Node, Owner: terms.Owner, Session: to.Session,
+		TTL: hold.process.cfg.SessionTTL.String(), Version: hold.process.cfg.Version, Nonce: newNonce(),
 	}, silent)
 	record.Explain(reason)
-	record.Contested, record.Keep = held.contender.stranger.recall(held.process.now()), r.current.Keep
+	record.Contested, record.Keep = hold.contender.stranger.recall(hold.process.now()), r.current.Keep
 	return record
 }
 
@@ -73,25 +73,25 @@ func (r *records) afterUnbind(to kv.Candidate, reason error) kv.Record {
 // takenBack is the record of a lock that is taken back from a silent successor. That host may have received our released frame
 // and bound the address after all, so the next owner needs a proof of its release.
 func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.Record {
-	held := r.held
+	hold := r.hold
 	record := kv.Record{
-		State: kv.RecordReleased, Node: held.process.Node(), At: wallClock(),
+		State: kv.RecordReleased, Node: hold.process.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
 	if !stopping { // written like a returned lock, which even a drained owner accepts
-		record.State, record.From, record.Hops = kv.RecordHandover, held.process.Node(), 1
-		record.Session, record.TTL, record.Version = held.session.id, handover.TTL, handover.Version
+		record.State, record.From, record.Hops = kv.RecordHandover, hold.process.Node(), 1
+		record.Session, record.TTL, record.Version = hold.session.id, handover.TTL, handover.Version
 	}
-	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(held.process.Node()))
+	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(hold.process.Node()))
 	record.Unheard = v.Unheard(handover.Node)
 	return record
 }
 
 // final is the record with which the lock is released.
 func (r *records) final(reason error, result Result) kv.Record {
-	held := r.held
-	if result.clean() && !held.isBound() && held.Previous.State != kv.RecordUnknown {
-		unserved := held.Previous.Unserved()
+	hold := r.hold
+	if result.clean() && !hold.isBound() && hold.Previous.State != kv.RecordUnknown {
+		unserved := hold.Previous.Unserved()
 		unserved.Unheard = r.current.Unheard // after a steal, no lock must be transferred to the dead host
 		return unserved
 	}
@@ -105,11 +105,11 @@ func (r *records) final(reason error, result Result) kv.Record {
 	final := own.Next(kv.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause, Fact: own.Fact}, previous)
 	switch {
 	case result.Contested != nil:
-		final.State, final.Contested = kv.RecordContested, held.encounter(*result.Contested, *own.At)
-	case !held.isBound() || result.Unclean:
+		final.State, final.Contested = kv.RecordContested, hold.encounter(*result.Contested, *own.At)
+	case !hold.isBound() || result.Unclean:
 		return own
 	default:
-		final.State, final.Contested = kv.RecordReleased, held.contender.stranger.recall(held.process.now())
+		final.State, final.Contested = kv.RecordReleased, hold.contender.stranger.recall(hold.process.now())
 	}
 	return final
 }

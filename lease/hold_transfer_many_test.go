@@ -22,7 +22,7 @@ func stopHolding(b *instance, n int, slow func(*http.Request)) map[EndKind]int {
 		ctx, cancel := context.WithCancel(context.Background())
 		var holding sync.WaitGroup
 		for i := range n {
-			c := on.process.Contend(Lock{Name: strconv.Itoa(i)})
+			c := on.process.Contend(testLock{Name: strconv.Itoa(i)}.parts())
 			holding.Go(func() { ends <- holdWhile(ctx, c, serveUntilTheEnd).Kind })
 		}
 		synctest.Sleep(5 * time.Second)
@@ -75,7 +75,7 @@ func TestAStopTreatsAnUnansweredTransferAsDone(t *testing.T) {
 	})
 }
 
-func serveUntilTheEnd(ctx context.Context, held *Held) Result {
+func serveUntilTheEnd(ctx context.Context, held *Hold) Result {
 	held.Bound(0)
 	<-ctx.Done()
 	return Result{}

@@ -15,7 +15,7 @@ import (
 
 // overtaken runs test with h1 holding a lock that h2 is to get, because it is better placed. Test ends
 // when h2 has it.
-func overtaken(t *testing.T, lock Lock, test func(b *instance, h, next *holdCall)) {
+func overtaken(t *testing.T, lock testLock, test func(b *instance, h, next *holdCall)) {
 	bubble(t, func(b *instance) {
 		h := b.holdLock(lock)
 		h.acquired()
@@ -29,7 +29,7 @@ func overtaken(t *testing.T, lock Lock, test func(b *instance, h, next *holdCall
 }
 
 // patient is a lock whose owner waits before it hands over to a better placed node.
-func patient() Lock {
+func patient() testLock {
 	low := ours
 	low.Priority, low.PreemptDelay = 200, 10*time.Second
 	return low

@@ -24,10 +24,10 @@ type preparation struct {
 }
 
 // lock returns the test's lock with a Prepare that takes the given time.
-func (p *preparation) lock(timeout time.Duration) Lock {
+func (p *preparation) lock(timeout time.Duration) testLock {
 	lock := ours
 	lock.PrepareTimeout = timeout
-	lock.Prepare = func(ctx context.Context, reason error) {
+	lock.prepare = func(ctx context.Context, reason error) {
 		p.calls.Add(1)
 		p.reason.Store(&reason)
 		select {
@@ -35,7 +35,7 @@ func (p *preparation) lock(timeout time.Duration) Lock {
 		case <-ctx.Done():
 		}
 	}
-	lock.Kept = func() { p.kept.Add(1) }
+	lock.kept = func() { p.kept.Add(1) }
 	return lock
 }
 
@@ -84,7 +84,7 @@ func TestPrepareComesBeforeTheEnd(t *testing.T) {
 // The loss of a lock ends the hold at once, even while Prepare runs.
 func TestPrepareDoesNotDelayALoss(t *testing.T) {
 	p := &preparation{takes: time.Minute}
-	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *holdCall, _ *Held) {
+	pair(t, p.lock(time.Minute), func(b, _ *instance, h, _ *holdCall, _ *Hold) {
 		b.drain("h1")
 		synctest.Sleep(time.Second)
 		require.Equal(t, int32(1), p.calls.Load())
@@ -103,7 +103,7 @@ func TestPrepareIsForServedLocks(t *testing.T) {
 		c := b.contender(p.lock(time.Hour))
 		running, ended := make(chan struct{}), make(chan End)
 		go func() {
-			ended <- holdWhile(ctx, c, func(ctx context.Context, _ *Held) Result {
+			ended <- holdWhile(ctx, c, func(ctx context.Context, _ *Hold) Result {
 				close(running)
 				<-ctx.Done()
 				return Result{}
@@ -120,7 +120,7 @@ func TestPrepareIsForServedLocks(t *testing.T) {
 // Kept tells that the lock stays after all, and Prepare comes again before the next try.
 func TestKept(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		var tries atomic.Int32
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			if strings.Contains(body(r), `"Verb":"unlock"`) && tries.Add(1) == 1 {
@@ -142,7 +142,7 @@ func TestKept(t *testing.T) {
 // A transfer does not happen if it is not wanted any more when Prepare returns.
 func TestTransferIsCancelledDuringPrepare(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		b.drain("h1")
 		synctest.Sleep(time.Second)
 		b.undrain("h1")
@@ -157,7 +157,7 @@ func TestTransferIsCancelledDuringPrepare(t *testing.T) {
 // Consul's leader dies while Prepare runs. A transfer now would leave the address without an owner.
 func TestLeaderDiesDuringPrepare(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		b.drain("h1")
 		synctest.Sleep(time.Second)
 		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
@@ -177,12 +177,12 @@ func TestLeaderDiesDuringPrepare(t *testing.T) {
 func TestFailing(t *testing.T) {
 	lock := ours
 	lock.Failing = assert.AnError
-	pair(t, lock, func(b, o *instance, h, next *holdCall, _ *Held) {
+	pair(t, lock, func(b, o *instance, h, next *holdCall, _ *Hold) {
 		v, _ := o.process.latest.Get()
 		assert.Equal(t, map[string][]string{assert.AnError.Error(): {vip}}, v.Members["h1"].Failing)
 		assert.Empty(t, v.Members["h2"].Failing, "it holds nothing")
 		assert.Contains(t, v.Remarks(vip), "failing on h1: "+assert.AnError.Error())
-		b.contenders[vip].Set(ours)
+		b.contenders[vip].Set(ours.Terms)
 		synctest.Sleep(time.Second)
 		v, _ = o.process.latest.Get()
 		assert.Empty(t, v.Members["h1"].Failing)
@@ -194,7 +194,7 @@ func TestFailing(t *testing.T) {
 // The successor leaves while the owner prepares. The next one gets the lock without another Prepare.
 func TestPrepareWhileTheSuccessorChanges(t *testing.T) {
 	p := &preparation{takes: 3 * time.Second}
-	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, _ *holdCall, _ *Held) {
+	pair(t, p.lock(5*time.Second), func(b, _ *instance, h, _ *holdCall, _ *Hold) {
 		third, lesser := b.node("h3"), ours
 		lesser.Priority++
 		last := third.holdLock(lesser)

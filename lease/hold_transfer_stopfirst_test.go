@@ -16,13 +16,13 @@ import (
 )
 
 // stoppingFirst stops a hold of h1, whose function returns the given result after a second. It returns the hold of h2.
-func stoppingFirst(t *testing.T, result Result, test func(end End, next *Held)) {
+func stoppingFirst(t *testing.T, result Result, test func(end End, next *Hold)) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		ctx, stop := context.WithCancelCause(context.Background())
-		c, ended := b.process.Contend(ours), make(chan End)
+		c, ended := b.process.Contend(ours.parts()), make(chan End)
 		defer c.Close()
 		go func() {
-			ended <- holdWhile(ctx, c, func(ctx context.Context, h *Held) Result {
+			ended <- holdWhile(ctx, c, func(ctx context.Context, h *Hold) Result {
 				h.Bound(0)
 				<-ctx.Done()
 				time.Sleep(time.Second)
@@ -44,7 +44,7 @@ func stoppingFirst(t *testing.T, result Result, test func(end End, next *Held)) 
 }
 
 func TestStopFirstTransfersAfterTheUnbind(t *testing.T) {
-	stoppingFirst(t, Result{}, func(end End, next *Held) {
+	stoppingFirst(t, Result{}, func(end End, next *Hold) {
 		assert.Equal(t, Transferred, end.Kind)
 		assert.NotNil(t, end.Handover.At, "the function must not wait for ready")
 		assert.Equal(t, kv.RecordHandover, next.Previous.State)
@@ -54,7 +54,7 @@ func TestStopFirstTransfersAfterTheUnbind(t *testing.T) {
 }
 
 func TestStopFirstDoesNotVouchForAFailedUnbind(t *testing.T) {
-	stoppingFirst(t, Result{Unclean: true}, func(_ End, next *Held) {
+	stoppingFirst(t, Result{Unclean: true}, func(_ End, next *Hold) {
 		require.Len(t, next.Before, 1)
 		assert.Equal(t, "h1", next.Before[0].Node)
 	})
@@ -64,7 +64,7 @@ func TestStopFirstDoesNotVouchForAFailedUnbind(t *testing.T) {
 func besideSilentHost(t *testing.T, test func(b *instance, h *holdCall, join func(node string, priority int))) {
 	bubbleWith(t, func(c *Config) { c.StopFirst = true }, func(b *instance) {
 		lock := ours
-		lock.MemberAnswers = func(_ context.Context, node string) bool { return node != "h9" }
+		lock.memberAnswers = func(_ context.Context, node string) bool { return node != "h9" }
 		h := b.holdLock(lock)
 		h.acquired()
 		join := func(node string, priority int) {

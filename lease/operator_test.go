@@ -18,7 +18,7 @@ import (
 )
 
 func TestOperatorMoves(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		client, closeIdle := b.consul.NewClient(consul.Transport)
 		defer closeIdle()
 		out, err := operator.New(consul.New(client, nil), "p").Move(context.Background(), vip, "")
@@ -31,7 +31,7 @@ func TestOperatorMoves(t *testing.T) {
 }
 
 func TestOperatorHandsOver(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		client, closeIdle := b.consul.NewClient(consul.Transport)
 		defer closeIdle()
 		out, err := operator.New(consul.New(client, nil), "p").HandOver(context.Background(), vip, "h2")
@@ -45,7 +45,7 @@ func TestOperatorHandsOver(t *testing.T) {
 
 // Unlike a release, a move that Consul refuses leaves the address where it is.
 func TestRefusedMoveKeepsTheLock(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		refuse := simconsul.Answer(http.StatusConflict, "application/json", `{"Errors":[{"OpIndex":2,"What":"invalid session"}]}`)
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			return strings.Contains(body(r), lockKey) && refuse(w, r)

@@ -16,18 +16,18 @@ import (
 
 var errStop = cause.Stop.Errorf("stopped by signal")
 
-func forShop() Lock {
+func forShop() testLock {
 	l := ours
 	l.Service = "shop"
 	return l
 }
 
 // contendUnserved contends for a lock without ever binding its address, until end is called.
-func (b *instance) contendUnserved(lock Lock) (end func(why error)) {
+func (b *instance) contendUnserved(lock testLock) (end func(why error)) {
 	ctx, cancel := context.WithCancelCause(b.t.Context())
 	c, ended := b.contender(lock), make(chan End, 1)
 	go func() {
-		ended <- holdWhile(ctx, c, func(ctx context.Context, _ *Held) Result {
+		ended <- holdWhile(ctx, c, func(ctx context.Context, _ *Hold) Result {
 			<-ctx.Done()
 			return Result{}
 		})
@@ -63,7 +63,7 @@ func TestAServiceLeavesDuringAHandover(t *testing.T) {
 					end(tt.why)
 				}
 				lock.Unfit = kv.ErrServiceLeft
-				b.contenders[vip].Set(lock)
+				b.contenders[vip].Set(lock.Terms)
 				h.ends(Transferred)
 				b.contendUnserved(lock)(kv.ErrServiceLeft)
 				b.close(vip)

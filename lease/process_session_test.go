@@ -170,7 +170,7 @@ func TestATransferDelayedByAFrozenConsulAgent(t *testing.T) {
 }
 
 func TestAllSessionsAreDestroyed(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		synctest.Sleep(10*time.Second + 100*time.Millisecond) // the next renewal is far away
 		began := time.Now()
 		b.consul.Destroy(b.consul.Sessions()...)

@@ -30,7 +30,7 @@ func (b *instance) foreign() {
 }
 
 func TestReleaseRequestTransfers(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		began := time.Now()
 		b.consul.Put(requestKey, "h1\n", "")
 		got := next.acquired()
@@ -51,7 +51,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 }
 
 func TestReleaseRequestForAnotherNode(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		b.consul.Put(requestKey, "h2", "")
 		synctest.Sleep(time.Minute)
 		assert.Empty(t, h.lost)
@@ -156,7 +156,7 @@ func TestReleaseRequestWaitsUntilItIsServed(t *testing.T) {
 }
 
 func TestRequestIsWithdrawn(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		// Its writer deletes it after the State that shows it, and before it is accepted.
 		var claims atomic.Int32
 		b.consul.On(simconsul.Only("/v1/txn", func(_ http.ResponseWriter, r *http.Request) bool {
@@ -190,7 +190,7 @@ func TestRequestIsWithdrawn(t *testing.T) {
 func TestAcceptWithoutAnAnswer(t *testing.T) {
 	for name, happened := range map[string]bool{"it happened": true, "it did not": false} {
 		t.Run(name, func(t *testing.T) {
-			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+			pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 				var claims atomic.Int32
 				b.consul.On(simconsul.Only("/v1/txn", func(_ http.ResponseWriter, r *http.Request) bool {
 					if strings.Contains(body(r), requestKey) && claims.Add(1) == 1 {
@@ -218,7 +218,7 @@ func TestAcceptWithoutAnAnswer(t *testing.T) {
 }
 
 func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		b.consul.On(simconsul.Only("/v1/txn", func(w http.ResponseWriter, r *http.Request) bool {
 			if text := body(r); strings.Contains(text, `"Verb":"lock"`) && strings.Contains(text, `"Verb":"unlock"`) {
 				return simconsul.Answer(409, "application/json", `{"Errors":[{"OpIndex":1,"What":"invalid session"}]}`)(w, r)
@@ -234,7 +234,7 @@ func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
 }
 
 func TestPinnedToNobody(t *testing.T) {
-	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Held) {
+	pair(t, ours, func(b, _ *instance, h, next *holdCall, _ *Hold) {
 		before := time.Now()
 		b.consul.Put(pinKey, "-\n", "")
 		err := h.ends(Released)

@@ -6,23 +6,23 @@ import (
 
 // holdAdopted returns a hold if the previous process held the lock, and otherwise nil. It ignores eligibility, which only
 // decides who may acquire a lock.
-func (w *waiter) holdAdopted(lock *Lock) *holdLoop {
-	from, ok := w.process.contenders.adoptedLock(w.name)
+func (w *waiter) holdAdopted(terms *Terms) *maintainer {
+	from, ok := w.process.contenders.adoptedLock(w.lock.Name)
 	if !ok {
 		return nil
 	}
-	l := from.keys.Locks[w.name]
+	l := from.keys.Locks[w.lock.Name]
 	w.remember(l)
-	h := w.newHold(from.keys, from.session, unlessRestored(from.keys.State, l.Record, l.Index), lock)
-	h.key.written.index, h.held.Inherited = l.Index, true
-	h.held.Busy = from.keys.Busy(w.name, w.process.Node())
-	h.held.known.Set(from.keys.proved)
-	if continues(l, lock) {
-		h.held.Continued, h.held.silent.began = true, l.Index
-		h.records.current, h.records.committed = l.Record, true
-		h.records.current.Version = w.process.cfg.Version
+	m := w.newHold(from.keys, from.session, unlessRestored(from.keys.State, l.Record, l.Index), terms)
+	m.key.written.index, m.hold.Inherited = l.Index, true
+	m.hold.Busy = from.keys.Busy(w.lock.Name, w.process.Node())
+	m.hold.known.Set(from.keys.proved)
+	if continues(l, &w.lock) {
+		m.hold.Continued, m.hold.silent.began = true, l.Index
+		m.records.current, m.records.committed = l.Record, true
+		m.records.current.Version = w.process.cfg.Version
 	}
-	return h
+	return m
 }
 
 // continues reports whether the previous process had finished its takeover of the lock l, with the settings that apply now.

@@ -20,14 +20,14 @@ func TestAMemberJoinsDuringAConflict(t *testing.T) {
 	for name, joins := range map[string]time.Duration{"before the release": -exit / 2, "before the exit": exit / 2, "after the exit": 2 * exit} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(owner *instance) {
-				with := func(priority int) Lock {
+				with := func(priority int) testLock {
 					l := ours
 					l.Priority = priority
 					return l
 				}
 				release := time.Now().Add(10 * time.Second)
 				go func() {
-					owner.run(with(10), func(_ context.Context, h *Held) Result {
+					owner.run(with(10), func(_ context.Context, h *Hold) Result {
 						h.Bound(0)
 						time.Sleep(time.Until(release))
 						return Result{Reason: errors.New("a conflict"), Contested: &kv.Contested{MAC: "02:00:00:00:ff:01"}}

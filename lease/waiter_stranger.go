@@ -12,24 +12,24 @@ const strangerAskers = 2
 
 // followStranger ends the back-off from the free lock l when its stranger has fallen silent. That proves nothing: it only lets
 // the takeover begin. It returns when to call it again, if nothing changes.
-func (w *waiter) followStranger(ctx context.Context, v *kv.State, l kv.Lock, lock *Lock) time.Duration {
+func (w *waiter) followStranger(ctx context.Context, v *kv.State, l kv.Lock, terms *Terms) time.Duration {
 	now, backoff := w.process.now(), w.backoff(v, l)
-	if backoff == 0 || now >= w.free.from+backoff || lock.AwaitStranger == nil || lock.Remote {
+	if backoff == 0 || now >= w.free.from+backoff || !w.lock.AsksStrangers || terms.Remote {
 		return idleRecheck
 	}
 	w.earlyTries.meet(l.Record.Contested)
 	switch q := w.free.question; {
 	case now < w.earlyTries.notBefore:
 		return w.earlyTries.notBefore - now
-	case q == nil && v.Position(w.name, w.process.Node()) < strangerAskers:
-		w.free.question = w.askStranger(ctx, l.Record.Contested.MAC, lock)
+	case q == nil && v.Position(w.lock.Name, w.process.Node()) < strangerAskers:
+		w.free.question = w.askStranger(ctx, l.Record.Contested.MAC)
 	case q != nil && q.ended() && ctx.Err() == nil && w.earlyTries.take(q.answered, now):
 		w.free.strangerGone, w.free.from = true, now
 	}
 	return idleRecheck
 }
 
-// strangerQuestion is one call of [Lock].AwaitStranger.
+// strangerQuestion is one call of [Delegate.AwaitStranger].
 type strangerQuestion struct {
 	cancel   context.CancelFunc
 	done     chan struct{}
@@ -37,11 +37,11 @@ type strangerQuestion struct {
 }
 
 // askStranger starts a goroutine that wakes the waiter when the stranger is silent. [waiter.forgetFree] joins it.
-func (w *waiter) askStranger(ctx context.Context, mac string, lock *Lock) *strangerQuestion {
+func (w *waiter) askStranger(ctx context.Context, mac string) *strangerQuestion {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &strangerQuestion{cancel: cancel, done: make(chan struct{})}
 	go func() {
-		q.answered = lock.AwaitStranger(ctx, mac)
+		q.answered = w.lock.Delegate.AwaitStranger(ctx, mac)
 		close(q.done)
 		w.news.Set()
 	}()

@@ -28,9 +28,10 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 				for range 8 {
 					b.meet()
 				}
+				b.close(vip) // its Lock asks no strangers
 				lock, asking := ours, false
 				lock.Remote = tt.remote
-				lock.AwaitStranger = func(ctx context.Context, mac string) bool {
+				lock.awaitStranger = func(ctx context.Context, mac string) bool {
 					assert.Equal(b.t, stranger, mac)
 					asking = true
 					clock.Sleep(ctx, tt.silentAfter)
@@ -41,7 +42,7 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 				c := b.contender(lock)
 				for range tt.waits {
 					began := time.Now()
-					holdWhile(b.t.Context(), c, func(_ context.Context, h *Held) Result {
+					holdWhile(b.t.Context(), c, func(_ context.Context, h *Hold) Result {
 						waits = append(waits, time.Since(began).Round(s))
 						assert.False(b.t, asking, "the question outlasts the wait")
 						assert.True(b.t, h.Vacant, "another machine may have replaced the stranger")

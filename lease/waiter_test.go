@@ -32,7 +32,7 @@ func TestAnOutdatedRecordDoesNotSayWhoHasTheAddress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(b *instance) {
-				b.process.Contend(ours) // else a lock under the session would be an orphan
+				b.process.Contend(ours.parts()) // else a lock under the session would be an orphan
 				synctest.Sleep(2 * time.Second)
 				r := kv.Record{State: test.state, Node: "h2"}
 				if test.state == kv.RecordHandover {
@@ -69,7 +69,7 @@ func TestAVacantLockIsNotServedBeforeItIsBound(t *testing.T) {
 			s, _ := b.process.State()
 			return s.ServedBy(vip)
 		}
-		b.run(ours, func(_ context.Context, h *Held) Result {
+		b.run(ours, func(_ context.Context, h *Hold) Result {
 			assert.Empty(t, served())
 			h.Bound(0)
 			assert.Equal(t, "h1", served())

@@ -47,7 +47,7 @@ var keepMutations = []mutation{
 	{
 		"a free lock is left to a keeper whose address does not answer",
 		"lease/waiter_keeper.go",
-		"hostDead || (lock.OwnerServes != nil && !lock.OwnerServes(ctx, r))", "hostDead && ctx == nil",
+		"hostDead || !w.lock.Delegate.OwnerServes(ctx, r)", "hostDead && ctx == nil",
 		"is down", "TestNoWaitForADeadKeeper",
 	},
 	{

@@ -47,13 +47,13 @@ var leaseMutations = []mutation{
 	{
 		"an address stays although it is to be released where nobody is fit",
 		"lease/hold_transfer.go",
-		"if next.Reason == nil && lock.Unfit != nil && lock.UnfitIneligible && ", "if false && ",
+		"if next.Reason == nil && terms.Unfit != nil && terms.UnfitIneligible && ", "if false && ",
 		"nobody may have|which it must not have", "^service dies$",
 	},
 	{
 		"a host takes an address for which it must not contend while it is not fit",
 		"lease/lock.go",
-		"if l.Ineligible == nil && l.UnfitIneligible && !l.Serving {", "if false {",
+		"if t.Ineligible == nil && t.UnfitIneligible && !t.Serving {", "if false {",
 		"contends for", "^service dies$",
 	},
 	{

@@ -13,7 +13,7 @@ var restartMutations = []mutation{
 	{
 		"a new process continues no hold",
 		"lease/waiter_adopt.go",
-		"if continues(l, lock) {", "if !continues(l, lock) {",
+		"if continues(l, &w.lock) {", "if !continues(l, &w.lock) {",
 		"moved because of a short fault", "^restart$",
 	},
 	{

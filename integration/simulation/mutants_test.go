@@ -7,7 +7,7 @@ var takeoverMutations = []mutation{
 	{
 		"an address is bound without a probe",
 		"internal/agent/vip/hold.go",
-		"case len(d.probed) == 0 && h.stranger == nil:", "case h.stranger == nil:",
+		"case len(d.probed) == 0 && !f.contested:", "case !f.contested:",
 		"two hosts answer", "^(kill|move|pause)$",
 	},
 	{

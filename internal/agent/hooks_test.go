@@ -12,7 +12,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
-	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -44,7 +43,7 @@ func TestUnboundAddress(t *testing.T) {
 }
 
 // lock is what the host contends for.
-func (h *fakeHost) lock(addr string) lease.Lock {
+func (h *fakeHost) lock(addr string) contendedLock {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.contenders[addr].lock
@@ -77,19 +76,20 @@ func TestReloadOfHooks(t *testing.T) {
 		vips = ["10.0.0.1"]
 	}`
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), nil, func(h *fakeHost) {
-		require.Nil(t, h.lock("10.0.0.1").Prepare)
+		require.Zero(t, h.lock("10.0.0.1").PrepareTimeout)
 		calls := h.since(func() { h.reload <- fixture.Config(t, prepare, "10.0.0.1", "10.0.0.2") })
 		assert.ElementsMatch(t, []string{"update 10.0.0.1: 100, 0s", "update 10.0.0.2: 100, 0s"}, calls)
 		lock := h.lock("10.0.0.1")
 		assert.Equal(t, 7*time.Second, lock.PrepareTimeout)
-		assert.Nil(t, h.lock("10.0.0.2").Prepare)
-		lock.Prepare(context.Background(), errTest)
-		lock.Kept()
+		assert.Zero(t, h.lock("10.0.0.2").PrepareTimeout)
+		lock.Delegate.Prepare(context.Background(), errTest)
+		lock.Delegate.Kept()
 		assert.Equal(t, []string{"pre_release 10.0.0.1 eth0: ended by a test", "acquired 10.0.0.1 eth0: it was not given away after all"}, h.hooks.Texts())
 		h.reload <- fixture.Config(t, "", "10.0.0.1", "10.0.0.2")
 		synctest.Wait()
-		assert.Nil(t, h.lock("10.0.0.1").Prepare)
-		assert.NotNil(t, h.lock("10.0.0.1").Kept, "it may be prepared already")
+		assert.Zero(t, h.lock("10.0.0.1").PrepareTimeout)
+		h.lock("10.0.0.1").Delegate.Kept()
+		assert.Equal(t, []string{"acquired 10.0.0.1 eth0: it was not given away after all"}, h.hooks.Texts(), "it may be prepared already")
 		assert.False(t, h.hooks.Ended)
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
-	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -31,7 +30,7 @@ func (h *fakeHost) setKeys(keys *kv.State, inLine map[string]int) {
 }
 
 // lockOf returns how the host contends for an address.
-func (h *fakeHost) lockOf(vip string) lease.Lock {
+func (h *fakeHost) lockOf(vip string) contendedLock {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.contenders[vip].lock

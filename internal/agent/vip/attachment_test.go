@@ -37,15 +37,15 @@ func TestAGroupSharesTheWarningOfAHook(t *testing.T) {
 		v, sibling, alone := f.unboundVIP("10.0.0.1/32", "web"), f.unboundVIP("10.0.0.2/32", "web"), f.unboundVIP("10.0.0.3/32", "")
 		failHold(v, attachTries-1)
 		failHold(v, attachTries-1)
-		require.NoError(t, v.lock().Warning, "each hold counts anew")
+		require.NoError(t, v.terms().Warning, "each hold counts anew")
 
 		failHold(v, attachTries)
-		assert.Equal(t, kv.Unattached, kv.MeaningOf(v.lock().Warning).Kind)
-		assert.NoError(t, alone.lock().Warning)
+		assert.Equal(t, kv.Unattached, kv.MeaningOf(v.terms().Warning).Kind)
+		assert.NoError(t, alone.terms().Warning)
 		defer sibling.attachment.begin(t.Context(), false)()
 		sibling.attachment.reporter()(nil)
-		assert.Equal(t, v.lock().Warning, sibling.lock().Warning)
-		assert.Error(t, sibling.lock().Warning, "its own hook says nothing of the other address")
+		assert.Equal(t, v.terms().Warning, sibling.terms().Warning)
+		assert.Error(t, sibling.terms().Warning, "its own hook says nothing of the other address")
 	})
 }
 
@@ -55,9 +55,9 @@ func TestWarningsOfAHookGrowLonger(t *testing.T) {
 		lasts := func(minutes time.Duration) {
 			failHold(v, 2*attachTries)
 			time.Sleep(minutes*time.Minute - time.Second)
-			assert.Error(t, v.lock().Warning)
+			assert.Error(t, v.terms().Warning)
 			time.Sleep(2 * time.Second)
-			assert.NoError(t, v.lock().Warning)
+			assert.NoError(t, v.terms().Warning)
 		}
 		for _, minutes := range []time.Duration{10, 20, 40, 60, 60} {
 			lasts(minutes)
@@ -80,7 +80,7 @@ func TestAHookThatTheEndOfItsHoldKillsHasNotFailed(t *testing.T) {
 		}
 		finish()
 		report(errTest)
-		assert.NoError(t, v.lock().Warning)
+		assert.NoError(t, v.terms().Warning)
 	})
 }
 
@@ -90,8 +90,8 @@ func TestABusyHostGivesUpAnAddressThatItCannotAttach(t *testing.T) {
 		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")
 		v.fitness.arrived(&lease.Acquisition{Busy: true})
 		v.Require(CheckResults{Warning: errTest})
-		require.True(t, v.lock().Busy)
+		require.True(t, v.terms().Busy)
 		failHold(v, attachTries)
-		assert.False(t, v.lock().Busy)
+		assert.False(t, v.terms().Busy)
 	})
 }

@@ -12,13 +12,13 @@ import (
 func TestRemainingOwners(t *testing.T) {
 	type owners = []kv.Before
 	h4 := kv.Before{Node: "h4"}
-	facts := hold{previous: kv.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
+	facts := takeoverFacts{previous: kv.Record{From: "h2", Silent: owners{h4}}, before: owners{h2, h3}}
 	for release, want := range map[releaseKind][2]owners{
 		notReleased:     {{h2, h3}, {h4}},
 		releasedOnReady: {{h3}, {h4}},
 		releasedEarly:   {{h3, h4}, nil},
 	} {
-		d := facts.decide(release)
+		d := decide(facts, release)
 		assert.Equal(t, want, [2]owners{d.owners, d.silent}, release)
 	}
 }
@@ -39,14 +39,8 @@ func TestDecide(t *testing.T) {
 		"unknown and vacant": {before: owners{{}}, vacant: true, want: owners{{}}, needed: needProof},
 		"stolen":             {before: owners{h2}, stolen: true, want: owners{h2}, needed: needMiss},
 	} {
-		facts := hold{before: test.before, vacant: test.vacant}
-		if test.contested {
-			facts.stranger = &kv.Contested{}
-		}
-		if test.stolen {
-			facts.victim = &victim{}
-		}
-		d := facts.decide(notReleased)
+		facts := takeoverFacts{before: test.before, vacant: test.vacant, contested: test.contested, stolen: test.stolen}
+		d := decide(facts, notReleased)
 		assert.Equal(t, test.want, d.probed, name)
 		assert.Equal(t, test.needed, d.needs, name)
 	}
@@ -55,8 +49,8 @@ func TestDecide(t *testing.T) {
 // Under max_arp_rate every handover is released early, and a proof takes seconds.
 func TestALapsedKeeperNeedsNoProofInAHandover(t *testing.T) {
 	recent, lapsed := kv.Before{Node: "h3", Keep: "03"}, kv.Before{Node: "h4", Keep: "04", Lapsed: true}
-	facts := hold{previous: kv.Record{From: "h2", Silent: []kv.Before{recent, lapsed}}}
-	d := facts.decide(releasedEarly)
+	facts := takeoverFacts{previous: kv.Record{From: "h2", Silent: []kv.Before{recent, lapsed}}}
+	d := decide(facts, releasedEarly)
 	assert.Equal(t, []kv.Before{recent}, d.owners)
 	assert.Equal(t, []kv.Before{lapsed}, d.silent, "later records still name it")
 }
@@ -66,15 +60,15 @@ func TestALapsedKeeperNeedsNoProofAfterARelease(t *testing.T) {
 	recent, lapsed := kv.Before{Node: "h3", Keep: "03"}, kv.Before{Node: "h4", Keep: "04", Lapsed: true}
 	both, released := []kv.Before{recent, lapsed}, kv.Record{State: kv.RecordReleased}
 	for name, test := range map[string]struct {
-		facts          hold
+		facts          takeoverFacts
 		before, silent []kv.Before
 	}{
-		"released":               {hold{previous: released, before: both}, both[:1], both[1:]},
-		"released long ago":      {hold{previous: released, before: both, vacant: true}, both, nil},
-		"contested":              {hold{previous: released, before: both, stranger: &kv.Contested{}}, both, nil},
-		"an unfinished takeover": {hold{previous: kv.Record{State: kv.RecordHeld}, before: both}, both, nil},
+		"released":               {takeoverFacts{previous: released, before: both}, both[:1], both[1:]},
+		"released long ago":      {takeoverFacts{previous: released, before: both, vacant: true}, both, nil},
+		"contested":              {takeoverFacts{previous: released, before: both, contested: true}, both, nil},
+		"an unfinished takeover": {takeoverFacts{previous: kv.Record{State: kv.RecordHeld}, before: both}, both, nil},
 	} {
-		d := test.facts.decide(notReleased)
+		d := decide(test.facts, notReleased)
 		assert.Equal(t, test.before, d.owners, name)
 		assert.Equal(t, test.silent, d.silent, name)
 	}
@@ -84,21 +78,21 @@ func TestASilentKeeperNeedsAProofUnlessTheOwnerReleases(t *testing.T) {
 	type owners = []kv.Before
 	keeper := kv.Before{Node: "h4", Keep: "04", Lapsed: true}
 	for name, test := range map[string]struct {
-		facts          hold
+		facts          takeoverFacts
 		release        releaseKind
 		probed, silent owners
 		needed         need
 	}{
-		"lost session":        {hold{}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
-		"vacant":              {hold{vacant: true}, notReleased, owners{h2, keeper, {}}, owners{h3}, needProof},
-		"steal":               {hold{victim: &victim{}}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
-		"steal under the cap": {hold{victim: &victim{}, capped: true}, notReleased, owners{h2, keeper}, owners{h3}, needMiss},
-		"steal with failover": {hold{victim: &victim{}, askedAll: true}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
-		"scrapped host":       {hold{victim: &victim{}, departed: owners{keeper}}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
-		"handover":            {hold{}, releasedOnReady, owners{}, owners{h3, keeper}, needNothing},
+		"lost session":        {takeoverFacts{}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
+		"vacant":              {takeoverFacts{vacant: true}, notReleased, owners{h2, keeper, {}}, owners{h3}, needProof},
+		"steal":               {takeoverFacts{stolen: true}, notReleased, owners{h2, keeper}, owners{h3}, needProof},
+		"steal under the cap": {takeoverFacts{stolen: true, capped: true}, notReleased, owners{h2, keeper}, owners{h3}, needMiss},
+		"steal with failover": {takeoverFacts{stolen: true, askedAll: true}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
+		"scrapped host":       {takeoverFacts{stolen: true, departed: owners{keeper}}, notReleased, owners{h2}, owners{h3, keeper}, needMiss},
+		"handover":            {takeoverFacts{}, releasedOnReady, owners{}, owners{h3, keeper}, needNothing},
 	} {
 		test.facts.previous, test.facts.before = kv.Record{From: "h2", Silent: owners{h3, keeper}}, owners{h2}
-		d := test.facts.decide(test.release)
+		d := decide(test.facts, test.release)
 		assert.Equal(t, test.probed, d.probed, name)
 		assert.Equal(t, test.silent, d.silent, name)
 		assert.Equal(t, test.needed, d.needs, name)
@@ -119,6 +113,6 @@ func TestDeparted(t *testing.T) {
 
 func TestASuccessorNeedsNoProofAgainstItself(t *testing.T) {
 	silent := []kv.Before{{Node: "h1"}, h3}
-	facts := hold{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Silent: silent}}
-	assert.Equal(t, silent[1:], facts.decide(releasedEarly).probed)
+	facts := takeoverFacts{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1", Silent: silent}}
+	assert.Equal(t, silent[1:], decide(facts, releasedEarly).probed)
 }
