@@ -52,6 +52,75 @@ type outage struct {
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
 
+// noteQuery is noteRequest for a query of the watch.
+func (c *contact) noteQuery(err error, now time.Duration) {
+	c.noteRequest(err, now)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch silent := !c.silentSince.IsZero(); {
+	case unanswered(err) && !silent:
+		c.silentSince = time.Now()
+	case !unanswered(err) && silent:
+		c.known.LastOutage, c.silentSince = Period{c.silentSince, time.Now()}, time.Time{}
+	}
+	c.known.Err = err
+	if err == nil {
+		c.known.Answered, c.known.FailingSince = time.Now(), time.Time{}
+		return
+	}
+	c.known.FailingSince, c.outage.watchFailed = cmp.Or(c.known.FailingSince, time.Now()), now
+}
+
+// noteWrite is noteRequest for a transaction that was sent at the time sent or later.
+func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Duration) {
+	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {
+		return // an unsent or canceled write does not show whether Consul answers
+	}
+	c.noteRequest(err, now)
+	if err == nil {
+		c.leader.advance(sent)
+	}
+}
+
+// noteAgent is noteRequest for a request that tests the local Consul agent: the check's refresh, or the watch if there is no check. A
+// missing answer is severe at once, because a hanging Consul agent can end the session before any other request times out.
+func (c *contact) noteAgent(err error, now time.Duration) {
+	c.noteRequest(err, now)
+	if unanswered(err) {
+		c.noteSevere(now)
+	}
+}
+
+// noteRequest records the result of a request at the time now.
+func (c *contact) noteRequest(err error, now time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	failing := unanswered(err)
+	if failing {
+		c.outage.ends = now + outageGrace
+	}
+	if was, _ := c.failing.Get(); failing != was {
+		c.failing.Set(failing)
+	}
+}
+
+// noteSevere records that an outage is severe at the time now: it has ended this process's session, or came close to
+// that. So it may have ended the session of any other member, although that member is alive.
+func (c *contact) noteSevere(now time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.outage.severeEnds = now + outageGrace
+}
+
+// unanswered reports whether err means that Consul is unreachable, overloaded or failing. A denied permission is an answer.
+func unanswered(err error) bool {
+	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, consul.ErrConflict) || errors.Is(err, context.Canceled) {
+		return false
+	}
+	status := consul.HTTPStatus(err)
+	return status == 0 || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
+}
+
 func (c *contact) get() Contact {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,71 +145,45 @@ func (c *contact) setRefused(err error) {
 	c.known.Refused = err
 }
 
-// noteRequest records the result of a request at the time now.
-func (c *contact) noteRequest(err error, now time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	failing := unanswered(err)
-	if failing {
-		c.outage.ends = now + outageGrace
+// LongestGap is the longest time between two clock readings of a process that runs normally, which reads the clock
+// every 250 ms. After a longer gap the process was stopped, starved or suspended, and its check may have expired:
+// check_ttl is at least 2 s and is refreshed every 500 ms.
+const LongestGap = 1250 * time.Millisecond
+
+// gaps detects pauses of more than LongestGap in a series of events. It is safe for concurrent use.
+type gaps struct {
+	mu   sync.Mutex    // guards all following fields
+	last time.Duration // the latest event
+	end  time.Duration // of the latest gap
+}
+
+// observe records an event at the time now. It returns the end of the latest gap and, if this event ends it, its length.
+func (g *gaps) observe(now time.Duration) (end, found time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if gap := now - g.last; gap > LongestGap {
+		g.end, found = now, gap
 	}
-	if was, _ := c.failing.Get(); failing != was {
-		c.failing.Set(failing)
+	g.last = max(g.last, now)
+	return g.end, found
+}
+
+// watermark is a published time on the Process's clock that only advances. It is safe for concurrent use.
+type watermark struct {
+	latest.Latest[time.Duration]
+	mu sync.Mutex // held by advance
+}
+
+func (w *watermark) advance(t time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if current, _ := w.Get(); t > current {
+		w.Set(t)
 	}
 }
 
-// noteSevere records that an outage is severe at the time now: it has ended this process's session, or came close to
-// that. So it may have ended the session of any other member, although that member is alive.
-func (c *contact) noteSevere(now time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.outage.severeEnds = now + outageGrace
-}
-
-// noteAgent is noteRequest for a request that tests the local Consul agent: the check's refresh, or the watch if there is no check. A
-// missing answer is severe at once, because a hanging Consul agent can end the session before any other request times out.
-func (c *contact) noteAgent(err error, now time.Duration) {
-	c.noteRequest(err, now)
-	if unanswered(err) {
-		c.noteSevere(now)
-	}
-}
-
-// noteWrite is noteRequest for a transaction that was sent at the time sent or later.
-func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Duration) {
-	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {
-		return // an unsent or canceled write does not show whether Consul answers
-	}
-	c.noteRequest(err, now)
-	if err == nil {
-		c.leader.advance(sent)
-	}
-}
-
-// noteQuery is noteRequest for a query of the watch.
-func (c *contact) noteQuery(err error, now time.Duration) {
-	c.noteRequest(err, now)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch silent := !c.silentSince.IsZero(); {
-	case unanswered(err) && !silent:
-		c.silentSince = time.Now()
-	case !unanswered(err) && silent:
-		c.known.LastOutage, c.silentSince = Period{c.silentSince, time.Now()}, time.Time{}
-	}
-	c.known.Err = err
-	if err == nil {
-		c.known.Answered, c.known.FailingSince = time.Now(), time.Time{}
-		return
-	}
-	c.known.FailingSince, c.outage.watchFailed = cmp.Or(c.known.FailingSince, time.Now()), now
-}
-
-// unanswered reports whether err means that Consul is unreachable, overloaded or failing. A denied permission is an answer.
-func unanswered(err error) bool {
-	if err == nil || errors.Is(err, consul.ErrNoSession) || errors.Is(err, consul.ErrConflict) || errors.Is(err, context.Canceled) {
-		return false
-	}
-	status := consul.HTTPStatus(err)
-	return status == 0 || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
+// wallClock is the current time as records show it: in UTC, to the second.
+func wallClock() *time.Time {
+	now := time.Now().UTC().Truncate(time.Second)
+	return &now
 }

@@ -1,259 +1,386 @@
 package lease
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/consul-vip/consul-vip/internal/lib/failurelog"
-	"github.com/consul-vip/consul-vip/internal/lib/stack"
+	"github.com/consul-vip/consul-vip/internal/lib/cause"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
+	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
+// Hold is the caller's handle on a lock, from [Contender.Acquire] until [Hold.Release]. All methods except Release are safe for
+// concurrent use.
+type Hold struct {
+	Acquisition
+
+	maintainer *maintainer // nil after Release
+
+	// Set before Acquire returns, never changed afterwards.
+	contender *Contender
+	process   *Process
+	session   *session
+	run       context.Context // see Context
+	cancel    context.CancelFunc
+
+	known  watermark // when the lock was last known to be ours
+	silent silentOwners
+	keeps  latest.Latest[committedKeep] // set by the hold
+	ended  atomic.Pointer[End]          // nil while the hold goes on
+
+	bound chan struct{} // closed by Bound
+	moved *kv.Moved     // set by Bound before it closes bound
+	once  sync.Once     // for Bound
+}
+
+// Acquisition is what this process found when it acquired a lock. It does not change during the hold.
+type Acquisition struct {
+	// Previous is the record that was found when the lock was acquired. In a RecordHandover, the owner From has
+	// transferred the lock and may serve for some milliseconds more.
+	Previous kv.Record
+	// Before are the hosts whose kernels may still have the address. An entry without a node is an unknown host.
+	Before []kv.Before
+	// Vacant says that the address was released some seconds ago, so an unrelated machine may have been given it since. This
+	// compares the wall clocks of two hosts, and is only a hint.
+	Vacant bool
+	// Contested describes a stranger that had the address in the last ten minutes; nil: there was none.
+	Contested *kv.Contested
+	// TookFrom is the node from which the lock was stolen; empty: it was not stolen. Answered says that Consul answered the
+	// steal itself. It is false if the answer was lost, and a later read showed that the steal had worked.
+	TookFrom string
+	Answered bool
+	// Committed is how long the write that acquired the lock took; 0: the lock was transferred to this process.
+	Committed time.Duration
+	// Inherited says that the lock was adopted from this machine's previous process: see [Inheritance]. Continued says that the
+	// takeover of that process was complete, so the function may go on serving an address that is still bound. With Inherited
+	// but not Continued, the function must return without serving.
+	Inherited, Continued bool
+	// Busy, with Inherited, says that the previous process kept the lock despite a warning: see [Fitness].Busy.
+	Busy bool
+}
+
+// Acquired returns the hold's Acquisition, for callers that use the hold through an interface.
+func (h *Hold) Acquired() Acquisition { return h.Acquisition }
+
+// Context returns a context that ends when the caller has to stop serving. [Hold.Ended] then says why. The end of the context of
+// Acquire does not end it at once, because the lock is first transferred to a successor.
+func (h *Hold) Context() context.Context { return h.run }
+
+// Bound reports that the address is bound here and nowhere else, so the lock can be transferred from now on. The record
+// publishes took as the duration of the takeover. Later calls do nothing.
+func (h *Hold) Bound(took time.Duration) {
+	h.once.Do(func() {
+		h.moved = h.Previous.MovedFrom(h.TookFrom, took)
+		if h.Continued {
+			h.moved = h.Previous.Moved
+		}
+		close(h.bound)
+	})
+}
+
+func (h *Hold) isBound() bool {
+	select {
+	case <-h.bound:
+		return true
+	default:
+		return false
+	}
+}
+
+// Ended returns what ended the hold. Call it after [Hold.Context] has ended.
+func (h *Hold) Ended() End {
+	if end := h.ended.Load(); end != nil {
+		return *end
+	}
+	return End{}
+}
+
+// Release ends the hold, and returns how it has ended. The caller must have unbound the address and undone everything else
+// by now. If it could not, result says so, and the record makes the next owner prove that the address is free.
+//
+// A lock that is still held is transferred if the caller has stepped down cleanly, and otherwise released with a record that gives
+// the reason. A failed release is retried until the session or the context of Acquire ends.
+//
+// Call Release exactly once, even if the lock is lost. A second call panics. The other methods still work afterwards.
+func (h *Hold) Release(result Result) End {
+	m := h.maintainer
+	if m == nil {
+		panic("lease: a hold was released twice")
+	}
+	h.maintainer = nil
+	end := m.end(result)
+	h.contender.endHold(m)
+	return end
+}
+
+// finish ends the hold, unless it has ended already.
+func (h *Hold) finish(end End) {
+	if end.Kind == LockLost || end.Kind == SessionLost {
+		now, _ := h.process.readClock() // this may be the first reading after the pause
+		end.Paused = now < time.Duration(h.session.blamePauseUntil.Load())
+	}
+	h.ended.CompareAndSwap(nil, &end)
+	h.cancel()
+}
+
+// Now reads the clock of the hold deadline, CLOCK_BOOTTIME. Unlike Go's monotonic clock it counts a suspend.
+func (h *Hold) Now() time.Duration { return h.process.now() }
+
+// Remaining is the time until the hold deadline, which only answered renewals move. Zero or less means that nothing
+// may be held any more, even if the function's context has not ended yet.
+func (h *Hold) Remaining() time.Duration { return h.session.deadline() - h.process.now() }
+
+// Certain reports whether this process has run without a pause of more than 1.25 s since the lock was last known to be
+// ours. If not, its check may have expired, and another process may have the lock. The Process then asks Consul by
+// itself: either CertainChanged fires or the hold ends.
+func (h *Hold) Certain() bool {
+	known, _ := h.known.Get()
+	_, gap := h.process.readClock()
+	return known >= gap
+}
+
+// CertainChanged returns a channel that closes when Consul next confirms the lock.
+func (h *Hold) CertainChanged() <-chan struct{} {
+	_, changed := h.known.Get()
+	return changed
+}
+
+// Confirm returns nil once the lock is certain and was known to be ours at the time since, or later. If it must ask
+// Consul, one answer usually serves all locks. The error is the cause of ctx, or of the hold's end.
+func (h *Hold) Confirm(ctx context.Context, since time.Duration) error {
+	h.confirmByKey(ctx, since)
+	for {
+		known, changed := h.known.Get()
+		_, gap := h.process.readClock()
+		switch {
+		case h.run.Err() != nil:
+			return context.Cause(h.run)
+		case known >= max(gap, since):
+			return nil
+		}
+		h.process.askLeader(max(gap, since))
+		select {
+		case <-changed:
+		case <-h.run.Done():
+			return context.Cause(h.run)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// From manyKeys on, a list of all keys takes so long that it is stale when it arrives.
+const manyKeys = 2000
+
+// confirmByKey confirms a lock that waits in a handover by checking only its key, if there are many keys. The checks of
+// many locks share a transaction. After a pause or any failure, Confirm reads all keys as usual.
+//
+// In the benchmark's planned stop with 5,000 addresses, this cuts a client's longest gap from over 3 s to 1 s.
+func (h *Hold) confirmByKey(ctx context.Context, since time.Duration) {
+	p := h.process
+	v, _ := p.latest.Get()
+	arriving := h.Previous.State == kv.RecordHandover && !h.isBound()
+	if known, _ := h.known.Get(); known >= since || !arriving || v.State == nil || v.Count < manyKeys || !h.Certain() {
+		return
+	}
+	sent := p.now()
+	if _, err := p.commit(ctx, consul.HeldBy(p.keys.Lock(h.contender.lock.Name), h.session.id)); err == nil {
+		h.known.advance(sent)
+	}
+}
+
+// ConfirmIfBlind is Confirm since the latest failure of the watch, which may have hidden the loss of the lock. While
+// the watch works, it sends no request.
+func (h *Hold) ConfirmIfBlind(ctx context.Context) error {
+	return h.Confirm(ctx, h.process.contact.getOutage().watchFailed)
+}
+
+// Outage reports whether Consul does not answer this process at present.
+func (h *Hold) Outage() bool {
+	failing, _ := h.process.Outage()
+	return failing
+}
+
+// committedKeep is a value of [kv.Record].Keep, and the write that has committed it.
+type committedKeep struct {
+	nonce string
+	write writeID
+}
+
+// Keeps returns this hold's nonce in [kv.Record].Keep once Consul has committed it, and otherwise "". Only then may the
+// address be kept through an outage, because only then is the next owner warned of that.
+func (h *Hold) Keeps() string {
+	keep, _ := h.keeps.Get()
+	return keep.nonce
+}
+
+// ShowsKeeps reports whether s is new enough to show the record of [Hold.Keeps]. An outage may begin before the watch
+// has shown it.
+func (h *Hold) ShowsKeeps(s *kv.State) bool {
+	keep, _ := h.keeps.Get()
+	return s != nil && keep.write.shownBy(s)
+}
+
+// Tolerated reports that a stranger with this MAC has claimed the address, and that the hold continues. For ten
+// minutes the record that ends the hold names the stranger, so that the next owner probes it.
+func (h *Hold) Tolerated(mac string) {
+	h.contender.stranger.see(h.encounter(kv.Contested{MAC: mac}, *wallClock()), h.process.now())
+}
+
+// encounter adds to the report of a stranger which node has seen it, and since when.
+func (h *Hold) encounter(c kv.Contested, now time.Time) *kv.Contested {
+	c.By, c.Since, c.At = h.process.Node(), now, now
+	if h.Contested != nil && h.Contested.MAC == c.MAC {
+		c.Since = h.Contested.Since
+	}
+	return &c
+}
+
+// Silent reports previous owners that answered no probe, and whose kernels may have the address for the duration lasts. The
+// records name them for that long, and then as [kv.Before].Lapsed. Call it before [Hold.Bound].
+func (h *Hold) Silent(owners []kv.Before, lasts time.Duration) { h.silent.set(owners, lasts) }
+
+// StillSilent returns those of the owners given to [Hold.Silent] that may still have the address.
+func (h *Hold) StillSilent() []kv.Before {
+	silent, _ := h.silent.get()
+	return silent.Silent
+}
+
+// Result tells [Hold.Release] how the caller has stopped serving. The zero Result says that the hold's context has ended,
+// and that the caller has undone everything.
+type Result struct {
+	// Reason is why the function ended by itself; nil: its context ended.
+	Reason error
+	// Unclean: this host may still use the address. The next owner needs a proof of release.
+	Unclean bool
+	// Contested: another machine, not a member, answers for the address. Set only MAC and Tries.
+	Contested *kv.Contested
+	// SuccessorSilent: the host to which the lock was transferred does not answer. If its process has
+	// not written the record either, the lock is taken back.
+	SuccessorSilent bool
+}
+
+func (r Result) clean() bool { return !r.Unclean && r.Contested == nil }
+
+// End is how a hold ended.
+type End struct {
+	Kind EndKind
+	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Result].Reason with SteppedDown,
+	// and the cause of the context with Stopped.
+	Reason error
+	// Outage, with LockLost or SessionLost, says that Consul has recently failed to answer. In [Hold.Ended] it also says that
+	// Consul has shown no other holder. With [Settings].Failover, a holder that has not bound the address does not count.
+	Outage bool
+	// Paused, with LockLost or SessionLost in [Hold.Ended], says that this process was just paused for long enough to let its
+	// check expire. The expiry shows late, so this is set even if Consul has confirmed the lock after the pause.
+	Paused bool
+	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
+	// it has At, the lock is transferred only after the function has returned.
+	Handover *kv.Record
+
+	deferred error // the reason of a transfer that is still to be committed: see deferTransfer
+}
+
+// EndKind says what ended a hold.
+type EndKind int
+
+// The kinds of ends.
 const (
-	// pruneDelay is how long after the bind the previous owners are pruned from the record, at most. That write is not urgent,
-	// and it wakes every member, which may still be binding other addresses.
-	pruneDelay = 200 * time.Millisecond
-	// pruneSlot is the delay after a handover, when a move command may be waiting for that write. All delays end at a multiple
-	// of pruneSlot, so that hundreds of addresses share few transactions.
-	pruneSlot = 50 * time.Millisecond
+	Stopped     EndKind = iota // the context of Acquire ended
+	Transferred                // the lock is a successor's, as intended
+	Released                   // an operator requested it, or pinned the lock to nobody
+	SteppedDown                // the function ended by itself
+	LockLost                   // the lock is lost, the session is not
+	SessionLost                // the session is lost, and all locks with it
+	Taken                      // another member stole the lock, because this host did not answer on the wire
 )
 
-// maintainer does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. From begin
-// to end, the goroutine of run owns it; before and after, that of Acquire does. At most one write is under way,
-// so that each can be conditional on the one before. The write has its own goroutine, so that a hanging request cannot hide
-// the loss of the lock.
-type maintainer struct {
-	hold    *Hold
-	lock    *Lock // of the Contender
-	key     ownedKey
-	records records
+// The Reason of an [End] of the kinds LockLost and SessionLost wraps one of these errors.
+var (
+	// ErrLockLost means that the session lives but no longer has the lock: another
+	// client deleted, overwrote or unlocked the key, or the key could not be seen any
+	// more.
+	ErrLockLost = cause.RemovedLock.Errorf("lock lost")
+	// ErrSessionLost means that the session was destroyed or expired, or that its
+	// hold deadline passed without a renewal. Every lock is lost with it.
+	ErrSessionLost = cause.RemovedLock.Errorf("session lost")
+)
 
-	// Set by begin.
-	stop           context.Context // the context of Acquire
-	running        sync.WaitGroup  // for the goroutine of run
-	unwatchSession func() bool     // stops the context.AfterFunc that ends the hold with its session
-
-	pending    pendingTransfer
-	result     chan writeResult        // of the write under way
-	writing    bool                    // a write is under way
-	abort      context.CancelCauseFunc // abandons the transfer under way; nil: there is none
-	mayPrune   bool                    // the address is bound, and the delay of pruneIn has passed
-	prepared   bool                    // Prepare of the lock was called and has returned
-	passedOver string                  // the session of the last successor that did not answer
-	failures   *failurelog.Log         // of rewrite
-
-	stopDeadline time.Time   // for the transfer of a stop; zero: the process does not stop
-	stopTimer    *time.Timer // fires at stopDeadline
-	seenTimer    *time.Timer // fires when checkSeen is due
-	seenDue      bool        // it has fired
-
-	// These close when step has to run again. stateChanged is set only until the watch shows our last write.
-	stateChanged, termsChanged <-chan struct{}
+// transferredBy is the end of a hold whose lock was transferred with this record.
+func transferredBy(record kv.Record, reason error) End {
+	return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s: %w", record.Node, reason), Handover: &record}
 }
 
-// writeResult is what the goroutine of a write reports to run.
-type writeResult struct {
-	sent       time.Duration
-	index      uint64
-	end        *End       // what ends the hold; nil: it goes on
-	record     *kv.Record // what was written; nil: nothing, or a transfer
-	refused    bool       // a transfer has not happened, and is to be retried
-	prepared   bool       // Prepare has returned
-	passedOver string     // the session of a successor that did not answer
+// deferTransfer is the end of a hold whose lock is transferred only after its function has returned.
+func deferTransfer(record kv.Record, reason error) End {
+	end := transferredBy(record, reason)
+	end.Handover.At, end.deferred = wallClock(), reason
+	return end
 }
 
-// acquired records that our write has acquired the lock at index. sent is when the request that proves it was sent, and took
-// is the duration of the write.
-func (m *maintainer) acquired(index uint64, sent, took time.Duration) *maintainer {
-	m.records.committed, m.key.written.index, m.key.seen, m.hold.Committed = true, index, max(m.key.seen, sent), took
-	m.hold.known.Set(sent)
-	return m
+// maxKeepers limits how many silent keepers a record names. They have no deadline, so dead hosts would pile up.
+const maxKeepers = 4
+
+// silentOwners are the previous owners that did not answer when this process bound the address. It is safe for
+// concurrent use.
+type silentOwners struct {
+	process *Process
+	began   uint64 // the index of the State in which the lock was acquired
+
+	mu     sync.Mutex // guards all following fields
+	owners kv.PreviousOwners
+	since  time.Duration // on the Process's clock
+	lasts  time.Duration // until their kernels remove an address that no process refreshes
 }
 
-// publishKeep updates [Hold.Keeps] after the current record was committed.
-func (m *maintainer) publishKeep() {
-	if nonce := m.records.current.Keep; nonce != m.hold.Keeps() {
-		m.hold.keeps.Set(committedKeep{nonce, m.key.written})
+func (s *silentOwners) set(owners []kv.Before, lasts time.Duration) {
+	now := s.process.now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.owners, s.since, s.lasts = kv.PreviousOwners{Silent: owners}.Without(s.process.Node()), now, lasts
+}
+
+// get returns the owners that may still have the address, and when that changes, or 0. Once the address's lifetime has passed,
+// only a running process can have it. Such a process stops when it reaches Consul again, or else at the end of its TTL. A
+// keeper does not stop at its TTL.
+func (s *silentOwners) get() (_ kv.PreviousOwners, again time.Duration) {
+	now := s.process.now()
+	v, _ := s.process.latest.Get()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	age := now - s.since
+	if age < s.lasts {
+		return s.owners, s.lasts - age
 	}
-}
-
-// run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not
-// ours, or that no node may have it.
-func (m *maintainer) run() {
-	hold := m.hold
-	m.result = make(chan writeResult, 1)
-	m.failures = failurelog.New(m.key.log, "writing the record")
-	m.pending.timer, m.stopTimer, m.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(hold.session.ttl/2)
-	defer m.close()
-	stopped, bound := m.stop.Done(), hold.bound
-	var prune <-chan time.Time
-	for hold.run.Err() == nil {
-		stack.Borrow(m.step)
-		hold.contender.setIdle(m.mayPrune && !m.writing && !m.prepared && hold.run.Err() == nil)
-		select {
-		case <-m.stateChanged:
-		case <-hold.contender.news:
-		case <-m.termsChanged:
-		case <-bound:
-			bound, prune = nil, time.After(m.pruneIn())
-		case <-prune:
-			prune, m.mayPrune = m.silenceEnds(), true
-		case <-m.pending.timer.C:
-			m.pending.due = true
-		case r := <-m.result:
-			m.onResult(r)
-		case <-m.seenTimer.C:
-			m.seenDue = true
-		case <-stopped:
-			stopped = nil
-			m.beginStop()
-		case <-m.stopTimer.C:
-			// A transfer under way has the same deadline, and only its result tells whether it was sent.
-			if m.key.underWay == nil {
-				hold.finish(m.stopEnd())
-			}
-		case <-hold.run.Done():
+	var running []kv.Before
+	keepers := 0
+	for _, b := range s.owners.Silent {
+		switch left := b.OwnerTTL(s.process.cfg.SessionTTL) - age; {
+		case b.Node == "", s.rejoined(v.State, b.Node):
+			continue
+		case b.Keep != "" && keepers < maxKeepers:
+			keepers++
+		case left > 0:
+			again = max(again, left)
+		default:
+			continue
 		}
+		b.Lapsed = true
+		running = append(running, b)
 	}
+	s.owners = kv.PreviousOwners{Silent: running}
+	return s.owners, again
 }
 
-// close waits for the write under way.
-func (m *maintainer) close() {
-	m.hold.contender.setIdle(false)
-	m.pending.timer.Stop()
-	m.stopTimer.Stop()
-	m.seenTimer.Stop()
-	if m.writing {
-		m.onResult(<-m.result)
+// rejoined reports whether a node has written its member key since this hold began, and so knows that it has lost the lock.
+func (s *silentOwners) rejoined(v *kv.State, node string) bool {
+	if v == nil {
+		return false
 	}
-}
-
-// step ends the hold or starts the write that is due.
-func (m *maintainer) step() {
-	v, stateChanged := m.hold.process.latest.Get()
-	if v.State != nil && m.key.written.shownBy(v.State) {
-		stateChanged = nil
-	}
-	terms, termsChanged := m.hold.contender.terms.Get()
-	m.stateChanged, m.termsChanged = stateChanged, termsChanged
-	history := m.key.written.history
-	end, over := m.key.verify(v)
-	if m.key.written.history != history && !v.Locks[m.key.name].Record.Same(m.records.current) {
-		m.records.committed = false // a restored snapshot has brought an earlier record back
-	}
-	if m.seenDue && !over {
-		var wait time.Duration
-		wait, end, over = m.key.checkSeen(m.hold.Keeps() != "")
-		m.seenTimer.Reset(wait)
-		m.seenDue = false
-	}
-	if over && end.Kind == Released && m.mustPrepare(terms) {
-		m.prepare(terms, end.Reason)
-	} else if over {
-		m.hold.finish(end)
-		return
-	}
-	m.write(v, terms)
-}
-
-// pruneIn is how long after the bind the previous owners are removed from the record.
-func (m *maintainer) pruneIn() time.Duration {
-	delay := pruneDelay
-	if m.hold.Previous.State == kv.RecordHandover {
-		delay = pruneSlot
-	}
-	return inSlot(delay)
-}
-
-// silenceEnds fires when the record need not name silent owners any more. It is nil if there are none.
-func (m *maintainer) silenceEnds() <-chan time.Time {
-	if _, left := m.hold.silent.get(); left > 0 {
-		return time.After(inSlot(left + pruneSlot))
-	}
-	return nil
-}
-
-// inSlot shortens a delay so that it ends at a multiple of pruneSlot on the wall clock.
-func inSlot(delay time.Duration) time.Duration {
-	return delay - time.Duration(time.Now().Add(delay).UnixNano())%pruneSlot
-}
-
-// shownBy reports whether v shows this hold. After a steal, an older State could make us hand the lock back to the dead host.
-func (m *maintainer) shownBy(v observed) bool {
-	return v.State != nil && (v.Locks[m.key.name].Session == m.hold.session.id || m.key.written.shownBy(v.State))
-}
-
-// write starts the write that is due, unless one is under way.
-func (m *maintainer) write(v observed, terms *Terms) {
-	hold, r := m.hold, &m.records
-	if m.writing || hold.run.Err() != nil {
-		return
-	}
-	served := hold.isBound()
-	if served && m.shownBy(v) && !m.stopping() {
-		m.pending.update(m.nextTransfer(v, terms))
-		if m.pending.due && terms.Group != "" && !hold.contender.endGroupDelay(v.State, m.pending.Transfer) {
-			m.pending.due = false
-			m.pending.timer.Reset(retryDelay)
-		}
-	}
-	stays := hold.process.contenders.restarting.Load() && !m.prepared // the next process transfers the lock
-	leaving := m.stopping() || (served && m.pending.due && !stays)
-	if !leaving {
-		m.undoPrepare()
-	}
-	switch standIn, ok := m.standIn(v, terms); {
-	case ok:
-		hold.finish(deferTransfer(r.handover(standIn, kv.ErrServed), kv.ErrServed))
-	case leaving && m.mustPrepare(terms):
-		m.prepare(terms, m.leavingReason())
-	case m.stopping():
-		m.transferAtStop(v)
-	case leaving:
-		m.transferPending(v, terms)
-	case !r.committed || (m.mayPrune && r.namesTooMany()) || terms.Owner != r.current.Owner || terms.Keep != (r.current.Keep != ""),
-		served && terms.Attaching != r.current.Attaching:
-		record, written := r.updated(terms.Owner), m.key.written
-		if served { // before that, the caller may not know yet that the previous process has attached the address
-			record.Attaching = terms.Attaching
-		}
-		record.Keep = terms.keepValue(record.Keep)
-		m.start(hold.run, func(ctx context.Context) writeResult { return m.key.rewrite(ctx, record, written, m.failures) })
-	}
-}
-
-// start runs a write in a goroutine of its own.
-func (m *maintainer) start(ctx context.Context, write func(context.Context) writeResult) {
-	m.writing = true
-	go func() { m.result <- write(ctx) }()
-}
-
-// onResult applies the result of the write that was under way.
-func (m *maintainer) onResult(r writeResult) {
-	m.writing, m.key.underWay = false, nil
-	if m.abort != nil {
-		m.abort(nil)
-		m.abort = nil
-	}
-	m.key.written.index, m.passedOver = cmp.Or(r.index, m.key.written.index), cmp.Or(r.passedOver, m.passedOver)
-	if r.record != nil {
-		m.records.current, m.records.committed = *r.record, true
-		m.publishKeep()
-		m.hold.known.advance(r.sent)
-	}
-	if r.end != nil {
-		m.hold.finish(*r.end)
-	}
-	if r.prepared {
-		m.prepared = true
-		if m.stopping() {
-			m.stopWithin(m.hold.process.contenders.transferTime())
-		}
-	}
-	if r.refused {
-		m.hold.contender.forgetRequest()
-		m.pending.timer.Reset(max(retryDelay, m.pending.left()))
-	}
+	member := v.Unheard(node)
+	return member != nil && member.Member > s.began
 }

@@ -46,13 +46,13 @@ var keepMutations = []mutation{
 	},
 	{
 		"a free lock is left to a keeper whose address does not answer",
-		"lease/waiter_keeper.go",
+		"lease/waiter.go",
 		"hostDead || !w.lock.Delegate.OwnerServes(ctx, r)", "hostDead && ctx == nil",
 		"is down", "TestNoWaitForADeadKeeper",
 	},
 	{
 		"members do not leave a free lock to its keeper",
-		"lease/waiter_keeper.go",
+		"lease/waiter.go",
 		"return min(max(ends, w.free.from+resumeTime), max(w.free.from, s.created)+outageGrace)", "return 0",
 		"after an outage", "long outage$",
 	},
@@ -62,13 +62,13 @@ var keepMutations = []mutation{
 var successorMutations = []mutation{
 	{
 		"a lock stays with a successor that is dead",
-		"lease/hold_serve.go",
+		"lease/maintainer.go",
 		"if result.SuccessorSilent && result.clean()", "if false && result.clean()",
 		"was dead when|a host that has just died", "successor dead|move|pause",
 	},
 	{
 		"a lock is not taken back while the watch is late",
-		"lease/heldkey_write.go",
+		"lease/ownedkey.go",
 		"case !k.written.shownBy(v):", "case false:",
 		"the dead host has the lock", "TestLockIsTakenBackWhileTheWatchIsLate",
 	},

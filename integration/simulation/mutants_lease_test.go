@@ -4,13 +4,13 @@ package simulation
 var leaseMutations = []mutation{
 	{
 		"a process does not notice that it was paused",
-		"lease/clock.go",
+		"lease/contact.go",
 		"gap > LongestGap", "gap > 1000*LongestGap",
 		"two hosts answer|ended with 5, which no recent fault explains", "pause|suspend|move",
 	},
 	{
 		"a lock that is lost is not noticed",
-		"lease/heldkey.go",
+		"lease/ownedkey.go",
 		"case l.Session != k.session.id || l.Record.Session != k.session.id:", "case false:",
 		"and its lock belongs to", "",
 	},
@@ -22,7 +22,7 @@ var leaseMutations = []mutation{
 	},
 	{
 		"a victim ranks first again soon",
-		"lease/penalty.go",
+		"lease/contenders.go",
 		"firstPenalty   = 10 * time.Second", "firstPenalty   = 2100 * time.Millisecond",
 		"it is back too soon", "TestPreemptWaitsAfterASteal",
 	},
@@ -46,7 +46,7 @@ var leaseMutations = []mutation{
 	},
 	{
 		"an address stays although it is to be released where nobody is fit",
-		"lease/hold_transfer.go",
+		"lease/maintainer_transfer.go",
 		"if next.Reason == nil && terms.Unfit != nil && terms.UnfitIneligible && ", "if false && ",
 		"nobody may have|which it must not have", "^service dies$",
 	},

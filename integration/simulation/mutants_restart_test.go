@@ -12,13 +12,13 @@ var restartMutations = []mutation{
 	},
 	{
 		"a new process continues no hold",
-		"lease/waiter_adopt.go",
+		"lease/waiter_acquire.go",
 		"if continues(l, &w.lock) {", "if !continues(l, &w.lock) {",
 		"moved because of a short fault", "^restart$",
 	},
 	{
 		"a crash counts as a planned restart",
-		"lease/process_adopt.go",
+		"lease/process_session.go",
 		"inheritance.Planned || m.Restarts", "true",
 		"the hooks of .* know that it has", "^killed and",
 	},

@@ -20,19 +20,6 @@ func (r *records) stolenFrom(node string) {
 	r.current.Moved = r.hold.Previous.MovedFrom(node, 0)
 }
 
-// previousOwners returns the other hosts that may have the address now.
-func (r *records) previousOwners() kv.PreviousOwners {
-	if !r.hold.isBound() {
-		return r.hold.Previous.PreviousOwners()
-	}
-	silent, _ := r.hold.silent.get()
-	return silent
-}
-
-// knownSilent returns the silent owners for a held record, without the entry for an unknown host. The first owner of every
-// address has that entry, and removing it later would cost a write. An owner that finds a held record probes all hosts anyway.
-func (r *records) knownSilent() []kv.Before { return r.previousOwners().Without("").Silent }
-
 // namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
 func (r *records) namesTooMany() bool {
 	return len(r.current.Before) > 0 || len(r.current.Silent) > len(r.knownSilent())
@@ -46,6 +33,19 @@ func (r *records) updated(owner kv.Owner) kv.Record {
 		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.hold.moved
 	}
 	return record
+}
+
+// knownSilent returns the silent owners for a held record, without the entry for an unknown host. The first owner of every
+// address has that entry, and removing it later would cost a write. An owner that finds a held record probes all hosts anyway.
+func (r *records) knownSilent() []kv.Before { return r.previousOwners().Without("").Silent }
+
+// previousOwners returns the other hosts that may have the address now.
+func (r *records) previousOwners() kv.PreviousOwners {
+	if !r.hold.isBound() {
+		return r.hold.Previous.PreviousOwners()
+	}
+	silent, _ := r.hold.silent.get()
+	return silent
 }
 
 // handover is the record of a transfer while this process serves. Unlike a held record it lists an unknown silent host too,

@@ -35,14 +35,6 @@ func (m *maintainer) nextTransfer(v observed, terms *Terms) kv.Transfer {
 	return next
 }
 
-// successor is the member to transfer the lock to, if the address is bound and there is one.
-func (m *maintainer) successor(v observed) (to kv.Candidate, ok bool) {
-	if v.State == nil || !m.hold.isBound() {
-		return kv.Candidate{}, false
-	}
-	return v.Successor(m.key.name, m.hold.process.Node())
-}
-
 // standIn returns the member that serves the address without the lock ([Situation].ServedBy), if the lock should go there. A
 // stand-in that has just returned the lock is not offered it again, or the lock would go back and forth.
 func (m *maintainer) standIn(v observed, terms *Terms) (to kv.Candidate, ok bool) {
@@ -55,11 +47,6 @@ func (m *maintainer) standIn(v observed, terms *Terms) (to kv.Candidate, ok bool
 	_, contends := member.VIPs[m.lock.Name]
 	return kv.Candidate{Node: terms.ServedBy, Session: member.Session}, contends && !v.MayBeDead(terms.ServedBy)
 }
-
-func (m *maintainer) stopping() bool { return !m.stopDeadline.IsZero() }
-
-// stopEnd is the end of a hold that stops without a transfer.
-func (m *maintainer) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(m.stop)} }
 
 // beginStop sets the deadline of a stop, and abandons a transfer under way, which might outlast it. If there is neither a
 // successor nor a Prepare to run, the hold ends at once.
@@ -84,12 +71,17 @@ func (m *maintainer) stopWithin(timeout time.Duration) {
 	m.stopTimer.Reset(timeout)
 }
 
-// leavingReason is why the lock is about to be given up.
-func (m *maintainer) leavingReason() error {
-	if m.stopping() {
-		return context.Cause(m.stop)
+func (m *maintainer) stopping() bool { return !m.stopDeadline.IsZero() }
+
+// stopEnd is the end of a hold that stops without a transfer.
+func (m *maintainer) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(m.stop)} }
+
+// successor is the member to transfer the lock to, if the address is bound and there is one.
+func (m *maintainer) successor(v observed) (to kv.Candidate, ok bool) {
+	if v.State == nil || !m.hold.isBound() {
+		return kv.Candidate{}, false
 	}
-	return m.pending.Reason
+	return v.Successor(m.key.name, m.hold.process.Node())
 }
 
 // mustPrepare reports whether [Delegate.Prepare] has to run before the lock is given up.
@@ -115,6 +107,14 @@ func (m *maintainer) prepare(terms *Terms, reason error) {
 	})
 }
 
+// leavingReason is why the lock is about to be given up.
+func (m *maintainer) leavingReason() error {
+	if m.stopping() {
+		return context.Cause(m.stop)
+	}
+	return m.pending.Reason
+}
+
 // undoPrepare calls [Delegate.Kept] if Prepare has run, and the lock stays after all.
 func (m *maintainer) undoPrepare() {
 	if !m.prepared {
@@ -122,24 +122,6 @@ func (m *maintainer) undoPrepare() {
 	}
 	m.prepared = false
 	m.lock.Delegate.Kept()
-}
-
-// confirmed reports whether Consul has a leader, which says that the lock is ours.
-func (m *maintainer) confirmed(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	return m.hold.Confirm(ctx, m.hold.Now()) == nil
-}
-
-// startTransfer starts a write that transfers the lock with record, and that beginStop can abandon. The record has no
-// session if a release was requested and there is no successor.
-func (m *maintainer) startTransfer(record kv.Record, reason error, write func(context.Context) writeResult) {
-	ctx, abort := context.WithCancelCause(m.hold.run)
-	m.abort = abort
-	if record.Session != "" {
-		m.key.underWay = new(transferredBy(record, reason))
-	}
-	m.start(ctx, write)
 }
 
 // transferAtStop transfers the lock because the hold is to stop. If that is not possible, it ends the hold.
@@ -195,6 +177,38 @@ func (m *maintainer) transferPending(v observed, terms *Terms) {
 	})
 }
 
+// startTransfer starts a write that transfers the lock with record, and that beginStop can abandon. The record has no
+// session if a release was requested and there is no successor.
+func (m *maintainer) startTransfer(record kv.Record, reason error, write func(context.Context) writeResult) {
+	ctx, abort := context.WithCancelCause(m.hold.run)
+	m.abort = abort
+	if record.Session != "" {
+		m.key.underWay = new(transferredBy(record, reason))
+	}
+	m.start(ctx, write)
+}
+
+// successorSilent reports whether a transfer that stops first would go to a dead host. Taking the lock back afterwards
+// would be no faster than Consul, because the next owner would need a proof of release.
+func (m *maintainer) successorSilent(ctx context.Context, to kv.Candidate) bool {
+	if !m.stopsFirst() || to.Node == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
+	defer cancel()
+	if m.lock.Delegate.MemberAnswers(ctx, to.Node) {
+		return false
+	}
+	m.key.log.Warn("could not transfer the lock", "to", to.Node, "error", "its host does not answer")
+	return true
+}
+
+// stopsFirst reports whether the lock is transferred only after this process has stopped serving.
+func (m *maintainer) stopsFirst() bool {
+	terms, _ := m.hold.contender.terms.Get()
+	return (m.hold.process.cfg.StopFirst || terms.Remote) && !m.lock.Unbound
+}
+
 // passOver writes the record that names a silent successor as unheard. A stop waits for it, so its time is limited.
 func (m *maintainer) passOver(silent kv.Candidate, record kv.Record, written writeID) writeResult {
 	ctx, cancel := context.WithTimeout(m.hold.run, transferTimeout)
@@ -205,6 +219,13 @@ func (m *maintainer) passOver(silent kv.Candidate, record kv.Record, written wri
 		r.passedOver = silent.Session
 	}
 	return r
+}
+
+// confirmed reports whether Consul has a leader, which says that the lock is ours.
+func (m *maintainer) confirmed(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	return m.hold.Confirm(ctx, m.hold.Now()) == nil
 }
 
 // handOver transfers the lock while this process serves; with StopFirst it only ends the hold, and conclude transfers. A write
@@ -229,23 +250,40 @@ func (m *maintainer) handOver(ctx context.Context, record kv.Record, written wri
 	return writeResult{index: index, end: &end}
 }
 
-// stopsFirst reports whether the lock is transferred only after this process has stopped serving.
-func (m *maintainer) stopsFirst() bool {
-	terms, _ := m.hold.contender.terms.Get()
-	return (m.hold.process.cfg.StopFirst || terms.Remote) && !m.lock.Unbound
+// pendingTransfer is a transfer that waits for its delay. It belongs to one goroutine.
+type pendingTransfer struct {
+	kv.Transfer
+	since time.Time
+	timer *time.Timer // runs while there is a transfer that is not due
+	due   bool        // the delay is over
 }
 
-// successorSilent reports whether a transfer that stops first would go to a dead host. Taking the lock back afterwards
-// would be no faster than Consul, because the next owner would need a proof of release.
-func (m *maintainer) successorSilent(ctx context.Context, to kv.Candidate) bool {
-	if !m.stopsFirst() || to.Node == "" {
-		return false
+// update starts, restarts or stops the wait, according to the transfer that the keys ask for now.
+func (p *pendingTransfer) update(t kv.Transfer) {
+	switch {
+	case t.Reason == nil:
+		p.timer.Stop()
+		p.due = false
+	case !t.Equal(p.Transfer):
+		p.since = time.Now()
+		p.due = p.due && t.Delay == 0
+		if !p.due { // otherwise only the successor has changed
+			p.timer.Reset(t.Delay)
+		}
+	case t.Delay != p.Delay:
+		left := t.Delay - time.Since(p.since)
+		p.due = p.due && left <= 0
+		if !p.due {
+			p.timer.Reset(left)
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, successorTimeout)
-	defer cancel()
-	if m.lock.Delegate.MemberAnswers(ctx, to.Node) {
-		return false
-	}
-	m.key.log.Warn("could not transfer the lock", "to", to.Node, "error", "its host does not answer")
-	return true
+	p.Transfer = t
+}
+
+func (p *pendingTransfer) left() time.Duration { return p.Delay - time.Since(p.since) }
+
+func stoppedTimer() *time.Timer {
+	t := time.NewTimer(time.Hour)
+	t.Stop()
+	return t
 }

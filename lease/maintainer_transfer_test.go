@@ -5,7 +5,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -388,5 +390,117 @@ func TestALockOfAnEndedSessionWasNotTransferred(t *testing.T) {
 			record := kv.Record{State: kv.RecordHeld, Node: "h2", Session: "other", Moved: &kv.Moved{From: "h1", Cause: string(why)}}
 			assert.Equal(t, want, k.lost(kv.Lock{Session: "other", Index: 7, Record: record}).Kind, why)
 		}
+	})
+}
+
+// stopHolding has b hold n locks that a second member contends for, lets Consul be slow, and stops b. It returns
+// how many holds have ended in each way.
+func stopHolding(b *instance, n int, slow func(*http.Request)) map[EndKind]int {
+	ends := make(chan EndKind, 2*n)
+	holdAll := func(on *instance) (stop func()) {
+		ctx, cancel := context.WithCancel(context.Background())
+		var holding sync.WaitGroup
+		for i := range n {
+			c := on.process.Contend(testLock{Name: strconv.Itoa(i)}.parts())
+			holding.Go(func() { ends <- holdWhile(ctx, c, serveUntilTheEnd).Kind })
+		}
+		synctest.Sleep(5 * time.Second)
+		return func() { on.process.Leave(); cancel(); holding.Wait() }
+	}
+	stop := holdAll(b)
+	o := b.second()
+	stopSecond := holdAll(o)
+	b.consul.Delay(slow)
+	stop()
+	count := map[EndKind]int{}
+	for range n {
+		count[<-ends]++
+	}
+	b.consul.Delay(nil)
+	synctest.Sleep(time.Second)
+	stopSecond()
+	assert.NoError(b.t, o.stop())
+	return count
+}
+
+// Consul needs two seconds for all transfers.
+func TestManyLocksAreAllTransferredAtAStop(t *testing.T) {
+	bubble(t, func(b *instance) {
+		const n = 4 * transfersPerTimeout
+		assert.Equal(b.t, map[EndKind]int{Transferred: n}, stopHolding(b, n, func(r *http.Request) {
+			if r.URL.Path == "/v1/txn" {
+				time.Sleep(400 * time.Millisecond)
+			}
+		}))
+	})
+}
+
+// A transfer that was sent may have been committed. If its hold ended as stopped, the address would be unbound
+// without a released frame, and wait at the successor behind all those that are still served.
+func TestAStopTreatsAnUnansweredTransferAsDone(t *testing.T) {
+	// The write is slow to report its timeout, as on a busy machine.
+	log := hclog.New(&hclog.LoggerOptions{Mutex: hclog.NoopLocker{}, Exclude: func(_ hclog.Level, message string, _ ...any) bool {
+		if strings.HasPrefix(message, "transferring the lock") {
+			time.Sleep(time.Millisecond)
+		}
+		return true
+	}})
+	bubbleLogging(t, log, func(b *instance) {
+		assert.Equal(b.t, map[EndKind]int{Transferred: 1}, stopHolding(b, 1, func(r *http.Request) {
+			if r.URL.Path == "/v1/txn" || r.URL.Query().Has("recurse") {
+				time.Sleep(2 * transferTimeout)
+			}
+		}))
+	})
+}
+
+func serveUntilTheEnd(ctx context.Context, held *Hold) Result {
+	held.Bound(0)
+	<-ctx.Done()
+	return Result{}
+}
+
+// overtaken runs test with h1 holding a lock that h2 is to get, because it is better placed. Test ends
+// when h2 has it.
+func overtaken(t *testing.T, lock testLock, test func(b *instance, h, next *holdCall)) {
+	bubble(t, func(b *instance) {
+		h := b.holdLock(lock)
+		h.acquired()
+		o := b.second()
+		next := o.holdLock(ours)
+		test(b, h, next)
+		h.ends(Transferred)
+		next.stops("done")
+		require.NoError(t, o.stop())
+	})
+}
+
+// patient is a lock whose owner waits before it hands over to a better placed node.
+func patient() testLock {
+	low := ours
+	low.Priority, low.PreemptDelay = 200, 10*time.Second
+	return low
+}
+
+func TestPreempt(t *testing.T) {
+	overtaken(t, patient(), func(_ *instance, _, next *holdCall) {
+		came := time.Now()
+		next.acquired()
+		assert.WithinDuration(t, came.Add(patient().PreemptDelay), time.Now(), 500*time.Millisecond)
+	})
+}
+
+// Consul's leader dies during the preemption delay. A transfer now would leave the address without an owner.
+func TestPreemptWithoutALeader(t *testing.T) {
+	overtaken(t, patient(), func(b *instance, h, next *holdCall) {
+		synctest.Sleep(5 * time.Second)
+		noLeader := simconsul.Answer(http.StatusInternalServerError, "text/plain", "No cluster leader")
+		b.consul.On(func(w http.ResponseWriter, r *http.Request) bool {
+			return !strings.HasPrefix(r.URL.Path, "/v1/agent/") && noLeader(w, r)
+		})
+		synctest.Sleep(12 * time.Second)
+		assert.Empty(t, h.lost)
+		b.consul.On(nil)
+		next.acquired()
 	})
 }
