@@ -18,7 +18,7 @@ var availabilityMutations = []mutation{
 	},
 	{
 		"an address leaves each host whose service its load overwhelms",
-		"internal/agent/vip/ownload.go",
+		"internal/agent/fitness/ownload.go",
 		"return l.sentBack && l.warns", "return false",
 		"does not come to rest", "TestAnOverloadedAddressRestsAfterOneRound",
 	},
@@ -43,7 +43,7 @@ var availabilityMutations = []mutation{
 	{
 		stopsEarly,
 		"internal/agent/vip/active.go",
-		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.cannotKeep(); err != nil && a.ready.nonce != \"\" && a.lock.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
+		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.CannotKeep(); err != nil && a.ready.nonce != \"\" && a.lock.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
 		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
 	},
 }

@@ -34,14 +34,14 @@ var keepMutations = []mutation{
 	},
 	{
 		"a keeper serves without a witness",
-		"internal/agent/vip/fitness.go",
-		"return f.link.DeadEnd()", "return nil",
+		"internal/agent/fitness/tracker.go",
+		"return t.in.Link.DeadEnd()", "return nil",
 		"after a stall of the switch", "long outage and an event",
 	},
 	{
 		"a keeper does not extend the lifetime",
 		"internal/agent/vip/keeper.go",
-		"k.binding.put(keepPermit{k.lifetime()})", "(putResult{})",
+		"k.binding.Put(binding.KeepPermit(k.lifetime()))", "(binding.Result{})",
 		"in an outage", "long outage$",
 	},
 	{

@@ -18,14 +18,14 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a lifetime in the kernel is not limited",
-		"internal/agent/vip/permit.go",
+		"internal/agent/binding/permit.go",
 		"return min(deadMan, held.Remaining()).Truncate(time.Second)", "return held.Remaining().Truncate(time.Second) + time.Hour",
 		"beyond every hold deadline", "",
 	},
 	{
 		"the lock is released before the unbind",
 		"internal/agent/vip/vip_run.go",
-		"	return a.release(ctx, o)\n", "late, cancel := context.WithTimeout(context.Background(), refreshInterval/4)\ncontext.AfterFunc(late, func() {\ncancel()\n_ = a.binding.unbind()\n})\na.stopSending()\nreturn o\n",
+		"	return a.release(ctx, o)\n", "late, cancel := context.WithTimeout(context.Background(), binding.RefreshInterval/4)\ncontext.AfterFunc(late, func() {\ncancel()\n_ = a.binding.Unbind()\n})\na.stopSending()\nreturn o\n",
 		"two hosts answer", "",
 	},
 	{

@@ -112,7 +112,7 @@ func (a *agent) startSaver(cfg *config.Config) {
 	}
 	wait := restoreAfter
 	for _, l := range a.adoption.leftovers {
-		if left := l.Until - m.Now(); left > 0 {
+		if left := l.Until() - m.Now(); left > 0 {
 			wait = min(wait, left/2)
 		}
 	}

@@ -18,7 +18,8 @@ import (
 
 // loggers are the packages whose lines the agent logs.
 var loggers = []string{
-	".", "../agent", "../agent/checks", "../agent/vip", "../agent/link", "../agent/hostwatch", "../system/health", "../agent/hook", "../system/daemon", "../system/nomad",
+	".", "../agent", "../agent/checks", "../agent/vip", "../agent/fitness", "../agent/reset",
+	"../agent/link", "../agent/hostwatch", "../system/health", "../agent/hook", "../system/daemon", "../system/nomad",
 	"../agent/failover", "../report/history", "../agent/saved", "../report/status", "../report/status/page", "../../lease", "../../lease/consul", "../../announcer", "../../netif",
 }
 

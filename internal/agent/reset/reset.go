@@ -2,8 +2,11 @@
 //
 // The kernel keeps such connections, and neither end learns that they are dead until it sends. [Kernel.List] finds
 // them, [Kernel.Prompt] makes the peers send, so that the new owner resets them, and [Kernel.Destroy] ends this
-// host's sockets. On the new owner, [Kernel.PromptClients] resets its own connections to the previous owner. All
+// host's sockets. On the new owner, [Kernel.PromptClients] resets its own connections to the previous owner. These methods
 // work in the network namespace of the calling thread, and start no goroutine.
+//
+// A [Scheduler] calls them for one address with reset_connections. After each release it starts a goroutine, which waits until
+// another host has the address, and runs until the next bind at most.
 //
 // Without CONFIG_INET_DIAG_DESTROY in the kernel, programs on the previous owner keep waiting. Without CONFIG_INET_TCP_DIAG,
 // nothing is reset.

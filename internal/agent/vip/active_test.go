@@ -11,6 +11,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/binding"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
@@ -33,7 +34,7 @@ func TestAddressTakenByAnotherProgram(t *testing.T) {
 		assert.Equal(t, foreign, o.how)
 		assert.True(t, o.result().Unclean)
 		assert.Equal(t, bindsAndReleases, f.recorded())
-		f.vip.fitness.recheckForeign()
+		f.vip.fitness.RecheckForeign()
 		require.Equal(t, kv.Meaning{Kind: kv.OtherProgram, Interface: "eth0"}, kv.MeaningOf(f.vip.Ineligible()), "also during the back-off")
 		synctest.Sleep(shortestBackOff)
 		require.NoError(t, f.contender.last().Ineligible, "unbinding has removed it")
@@ -116,12 +117,12 @@ func TestCarrier(t *testing.T) {
 func TestChangesWhileActive(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, f *fakeVIP){
 		"dead_man": func(t *testing.T, f *fakeVIP) {
-			time.Sleep(quietEnds + refreshInterval - 1)
+			time.Sleep(quietEnds + binding.RefreshInterval - 1)
 			before := len(f.refreshes())
 			f.reconfigure(func(c *config.VIP) { c.DeadMan = 9 * time.Second })
-			time.Sleep(refreshInterval)
+			time.Sleep(binding.RefreshInterval)
 			f.reconfigure(func(c *config.VIP) { c.DeadMan = 2 * time.Second })
-			synctest.Sleep(refreshInterval)
+			synctest.Sleep(binding.RefreshInterval)
 			assert.Equal(t, []time.Duration{5 * time.Second, 9 * time.Second, 2 * time.Second}, f.refreshes()[before-1:],
 				"the next refresh uses the new one")
 		},

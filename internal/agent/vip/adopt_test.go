@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/binding"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -51,7 +52,7 @@ func TestAdopt(t *testing.T) {
 				f := newFakeVIP(nil)
 				address, err := f.Bind(7, f.vip.Config().Prefix, 3*time.Second)
 				assert.NoError(t, err)
-				f.adopt(nil, &Leftover{Address: address, Until: f.Now() + 3*time.Second})
+				f.adopt(nil, &Leftover{Leftover: binding.NewLeftover(address, f.Now()+3*time.Second)})
 				test.change(f)
 				held := &hold{lock: f}
 				o := f.vip.adopter.onHold(t.Context(), held, test.continued)
@@ -105,7 +106,7 @@ func TestHowLongALeftoverStays(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeVIP(nil)
-			f.adopt(&lease.Inheritance{}, &Leftover{Address: f, Until: lifetime})
+			f.adopt(&lease.Inheritance{}, &Leftover{Leftover: binding.NewLeftover(f, lifetime)})
 			test.change(f)
 			f.vip.adopter.run(t.Context())
 			assert.Equal(t, test.stays, f.Now(), name)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/fitness"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
-	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
@@ -88,8 +88,8 @@ func TestAHookThatTheEndOfItsHoldKillsHasNotFailed(t *testing.T) {
 func TestABusyHostGivesUpAnAddressThatItCannotAttach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")
-		v.fitness.arrived(&lease.Acquisition{Busy: true})
-		v.Require(CheckResults{Warning: errTest})
+		v.fitness.Arrived(kv.Record{}, true)
+		v.Require(fitness.Checks{Warning: errTest})
 		require.True(t, v.terms().Busy)
 		failHold(v, attachTries)
 		assert.False(t, v.terms().Busy)

@@ -9,13 +9,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/agent/binding"
 	"github.com/consul-vip/consul-vip/internal/agent/hook"
 )
 
 // boundBinding returns a binding that is in the kernel for an hour.
-func (f *fakeVIP) boundBinding() *binding {
+func (f *fakeVIP) boundBinding() *binding.Address {
 	b := f.vip.newBinding(f.Now)
-	b.put(bidPermit{time.Hour, always})
+	b.Put(binding.BidPermit(time.Hour, always))
 	return b
 }
 

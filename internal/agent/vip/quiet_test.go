@@ -2,6 +2,7 @@ package vip
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,40 +11,15 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/binding"
 	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
-func TestRefreshLifetime(t *testing.T) {
-	const s, ms = time.Second, time.Millisecond
-	for name, test := range map[string]struct{ sessionTTL, endsIn, want time.Duration }{
-		"just after a bind":           {30 * s, 4 * s, 9 * s},
-		"the last before the period":  {30 * s, 2100 * ms, 9 * s},
-		"early in the period":         {30 * s, 1900 * ms, 8 * s},
-		"late in the period":          {30 * s, 900 * ms, 7 * s},
-		"after the period":            {30 * s, -time.Hour, 7 * s},
-		"a short session":             {9500 * ms, 4 * s, 8 * s},
-		"dead_man raised by a reload": {5 * s, 4 * s, 7 * s},
-	} {
-		assert.Equal(t, test.want, refreshLifetime(7*s, test.sessionTTL, test.endsIn), name)
-	}
-}
-
-func TestSkipsRefresh(t *testing.T) {
-	const s, ms = time.Second, time.Millisecond
-	for name, test := range map[string]struct {
-		left, endsIn time.Duration
-		want         bool
-	}{
-		"before the period":      {7 * s, 2100 * ms, false},
-		"early in the period":    {7 * s, 1900 * ms, true},
-		"late in the period":     {6 * s, 100 * ms, true},
-		"after the period":       {7 * s, 0, false},
-		"near the hold deadline": {5900 * ms, s, false},
-		"unbound":                {-time.Hour, s, false},
-	} {
-		assert.Equal(t, test.want, skipsRefresh(7*s, test.left, test.endsIn), name)
-	}
-}
+// The quiet period lasts from 2 to 4 s after a bind, as docs/internals/protocol.md says.
+const (
+	quietEnds  = 4 * time.Second
+	quietLasts = 2 * time.Second
+)
 
 // Another address is bound at any moment, also within the period of this one's bind. The refreshes must pause, and the lifetime
 // that a crash would leave must stay within its limits.
@@ -60,7 +36,7 @@ func TestQuietPeriod(t *testing.T) {
 					for ; f.Now() < other+2*quietEnds; time.Sleep(step) {
 						synctest.Wait()
 						if f.Now() == other {
-							f.vip.env.quiet.schedule(other)
+							f.vip.env.binder.Address(otherInterface, netip.Prefix{}, f.Now).Put(binding.BidPermit(time.Hour, always))
 						}
 						most := config.DefaultDeadMan
 						if f.Now() < quietEnds || f.Now() >= other && f.Now() < other+quietEnds {
@@ -69,7 +45,7 @@ func TestQuietPeriod(t *testing.T) {
 						f.mu.Lock()
 						left := time.Until(f.expires)
 						f.mu.Unlock()
-						assert.GreaterOrEqual(t, left, config.DefaultDeadMan-refreshInterval, "at %s", f.Now())
+						assert.GreaterOrEqual(t, left, config.DefaultDeadMan-binding.RefreshInterval, "at %s", f.Now())
 						assert.LessOrEqual(t, left, most, "at %s", f.Now())
 					}
 				})
@@ -88,7 +64,9 @@ func TestQuietPeriodFollowsARestoration(t *testing.T) {
 			time.Sleep(time.Minute + time.Millisecond)
 			f.remove()
 			synctest.Wait()
-			assert.Equal(t, quietEnds, f.vip.env.quiet.endsIn(f.Now()))
+			before := len(f.refreshes())
+			synctest.Sleep(quietEnds)
+			assert.Len(t, f.refreshes()[before:], int((quietEnds-quietLasts)/binding.RefreshInterval))
 			stop(stopped)
 		})
 	})

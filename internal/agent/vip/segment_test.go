@@ -7,7 +7,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/netif"
 )
 
 // The link of an address with bind = false, or without an interface, has no wire.
@@ -16,12 +15,4 @@ func TestALinkWithoutAWireTakesNobodyForGone(t *testing.T) {
 	s.link = link.NewMissing("", errTest)
 	assert.True(t, s.ownerServes(t.Context(), kv.Record{Node: "h2"}))
 	assert.True(t, s.memberAnswers(t.Context(), "h2"))
-}
-
-func TestOtherMembersLearnThatTheInterfaceIsMissing(t *testing.T) {
-	f := &newFakeVIP(nil).vip.fitness
-	f.link = link.NewMissing("", netif.ErrNoInterface)
-	assert.Equal(t, kv.NoInterface, kv.MeaningOf(f.unable()).Kind)
-	f.link = link.NewMissing("", netif.ErrAmbiguous)
-	assert.Zero(t, kv.MeaningOf(f.unable()))
 }

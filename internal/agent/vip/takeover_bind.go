@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/consul-vip/consul-vip/internal/agent/binding"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
@@ -25,13 +26,13 @@ const concurrentBinds = 32
 
 // bind binds the address while the lock is certain. It confirms the lock after the wait for the semaphore. If the
 // kernel is too slow, it unbinds and retries with twice the limit.
-func (t *takeover) bind(ctx context.Context) (b *binding, o outcome) {
+func (t *takeover) bind(ctx context.Context) (b *binding.Address, o outcome) {
 	t.vip.waiting.begin(waitKernel)
 	defer t.vip.env.bindSem.acquire(ctx)()
 	for limit := longestGap; b == nil && !o.done(); limit *= 2 {
 		t.vip.waiting.begin(waitConfirmation)
-		if left := kernelLifetime(t.vip.Config().DeadMan, t.lock); left < time.Second {
-			clock.Sleep(ctx, max(t.lock.Remaining(), refreshInterval)) // the hold deadline is too near: wait for a renewal, or for the end of the hold
+		if binding.DeadlineTooNear(t.vip.Config().DeadMan, t.lock) {
+			clock.Sleep(ctx, max(t.lock.Remaining(), binding.RefreshInterval)) // wait for a renewal, or for the end of the hold
 		}
 		if ctx.Err() != nil || confirmForBind(ctx, t.lock, t.vip.handover.LastProbed) != nil {
 			return nil, outcome{how: holdEnded}
@@ -63,13 +64,13 @@ func confirmForBind(ctx context.Context, lock heldLock, lastProbed func() time.T
 
 // bindOnce binds the address, and unbinds it again if the kernel took longer than limit. It returns neither a binding nor an
 // outcome if another try may succeed.
-func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding, outcome) {
+func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding.Address, outcome) {
 	v, began := t.vip, t.lock.Now()
-	permit := lockPermit{ctx: ctx, lock: t.lock, deadMan: v.Config().DeadMan, mayAdd: t.noMemberBids, addBy: began + limit}
-	switch allowed, _ := permit.before(); {
-	case allowed < restoration: // the lock is not certain, or about to expire
+	permit := binding.LockPermit{Hold: ctx, Lock: t.lock, DeadMan: v.Config().DeadMan, MayAdd: t.noMemberBids, AddBy: began + limit}
+	switch byLock, allowed := permit.AllowsBind(); {
+	case !byLock: // the lock is not certain, or about to expire
 		return nil, outcome{}
-	case allowed < addition:
+	case !allowed:
 		return nil, outcome{how: notCleared}
 	case t.silence.broken(v.Link().Wire):
 		return nil, outcome{how: mayBeBack}
@@ -79,18 +80,18 @@ func (t *takeover) bindOnce(ctx context.Context, limit time.Duration) (*binding,
 	v.alive.Turn(activeWatchdog)
 	defer v.alive.Wait()
 	b := v.newBinding(t.lock.Now)
-	switch r := b.put(permit); {
-	case errors.Is(r.refused, netif.ErrForeign):
-		defer v.fitness.recheckForeign()
-		return nil, v.fitness.boundByOther(r.refused)
-	case r.refused != nil:
-		return nil, v.fitness.refused(r.refused)
-	case r.removal != notRemoved:
+	switch r := b.Put(permit); {
+	case errors.Is(r.Refused, netif.ErrForeign):
+		defer v.fitness.RecheckForeign()
+		return nil, boundByOther(v.fitness, r.Refused)
+	case r.Refused != nil:
+		return nil, kernelRefused(v.fitness, r.Refused)
+	case r.Removal != binding.NotRemoved:
 		v.log.Warn("unbinding the address, the kernel took too long", "took", (t.lock.Now() - began).String())
-		if r.stuck != nil {
-			return nil, outcome{how: failed, err: cause.Failure.Wrap(r.stuck), unclean: true}
+		if r.UnbindErr != nil {
+			return nil, outcome{how: failed, err: cause.Failure.Wrap(r.UnbindErr), unclean: true}
 		}
-	case r.change == addition:
+	case r.Added():
 		return b, outcome{}
 	}
 	return nil, outcome{}

@@ -134,9 +134,8 @@ func TestForeignAddress(t *testing.T) {
 // The other program may remove the address before this process begins to watch for the removal.
 func TestForeignAddressThatIsGoneAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
+		f := newFakeVIP(nil, func(e *Env) { e.kernel = vanishing{e.kernel} })
 		f.foreignErr = netif.ErrForeign
-		f.vip.fitness.kernel = vanishing{f}
 		o := f.serve(t, free, endsByItself)
 		assert.Equal(t, foreign, o.how)
 		require.NoError(t, f.contender.last().Ineligible)
@@ -144,7 +143,7 @@ func TestForeignAddressThatIsGoneAtOnce(t *testing.T) {
 }
 
 // vanishing is a kernel in which the foreign address is gone after the first look.
-type vanishing struct{ *fakeVIP }
+type vanishing struct{ Kernel }
 
 func (vanishing) Foreign(netip.Addr) error { return nil }
 

@@ -1,9 +1,8 @@
-package vip
+package binding
 
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +15,7 @@ type verdict struct {
 	covered  change // the greatest change after which the address may stay
 }
 
-func verdictOf(t *testing.T, p permit) (v verdict) {
+func verdictOf(t *testing.T, p Permit) (v verdict) {
 	t.Helper()
 	v.allowed, v.lifetime = p.before()
 	for c := extension; c <= addition; c++ {
@@ -50,22 +49,24 @@ func TestLockPermit(t *testing.T) {
 		"kept, the hold has ended":         {remaining: 10 * s, outlasts: true, ended: true, want: verdict{noChange, 0, extension}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := newFakeVIP(nil)
-				time.Sleep(time.Minute)
-				f.deadline.Store(int64(f.Now() + test.remaining))
-				f.uncertain.Store(test.uncertain)
-				ctx, end := context.WithCancel(t.Context())
-				defer end()
-				if test.ended {
-					end()
-				}
-				p := lockPermit{ctx: ctx, lock: f, deadMan: deadMan, outlastsHold: test.outlasts, mayAdd: func() bool { return !test.mayNotAdd }}
-				if test.slowKernel {
-					p.addBy = f.Now() - 1
-				}
-				assert.Equal(t, test.want, verdictOf(t, p))
-			})
+			f := newFakeHost()
+			f.pause(time.Minute)
+			f.deadline = f.Now() + test.remaining
+			f.uncertain = test.uncertain
+			ctx, end := context.WithCancel(t.Context())
+			defer end()
+			if test.ended {
+				end()
+			}
+			p := LockPermit{Hold: ctx, Lock: f, DeadMan: deadMan, OutlastsHold: test.outlasts, MayAdd: func() bool { return !test.mayNotAdd }}
+			if test.slowKernel {
+				p.AddBy = f.Now() - 1
+			}
+			assert.Equal(t, test.want, verdictOf(t, p))
+			byLock, allowed := p.AllowsBind()
+			assert.Equal(t, test.want.allowed >= restoration, byLock, "the lock allows a bind")
+			assert.Equal(t, test.want.allowed == addition, allowed, "the permit allows a bind")
+			assert.Equal(t, test.remaining < s, DeadlineTooNear(deadMan, f), "the deadline is too near")
 		})
 	}
 }
@@ -73,13 +74,22 @@ func TestLockPermit(t *testing.T) {
 func TestPermitsWithoutTheLock(t *testing.T) {
 	const deadMan = 7 * time.Second
 	for name, test := range map[string]struct {
-		permit permit
+		permit Permit
 		want   verdict
 	}{
-		"a keeper":           {keepPermit{deadMan}, verdict{extension, deadMan, extension}},
-		"a bid that stands":  {bidPermit{deadMan, always}, verdict{addition, deadMan, addition}},
-		"a bid that is lost": {bidPermit{deadMan, func() bool { return false }}, verdict{}},
+		"a keeper":           {KeepPermit(deadMan), verdict{extension, deadMan, extension}},
+		"a bid that stands":  {BidPermit(deadMan, always), verdict{addition, deadMan, addition}},
+		"a bid that is lost": {BidPermit(deadMan, func() bool { return false }), verdict{}},
 	} {
 		assert.Equal(t, test.want, verdictOf(t, test.permit), name)
 	}
+}
+
+func TestAnAdoptionOnlyExtends(t *testing.T) {
+	const deadMan = 7 * time.Second
+	f := newFakeHost()
+	p := AdoptionPermit(t.Context(), f, deadMan)
+	assert.Equal(t, verdict{}, verdictOf(t, p), "at the hold deadline")
+	f.deadline = time.Minute
+	assert.Equal(t, verdict{extension, deadMan, extension}, verdictOf(t, p))
 }
