@@ -37,7 +37,7 @@ var availabilityMutations = []mutation{
 	{
 		"a conflict in an outage ends the process, with the addresses that it keeps",
 		"internal/agent/vip/vip_run.go",
-		"end.Outage = h.lock.Outage() || h.lock.Remaining() <= 0", "_ = h",
+		"end.Outage = lock.Outage() || lock.Remaining() <= 0", "_ = lock",
 		"although its owner may keep it|in an outage", "long outage and a fault of an address",
 	},
 	{

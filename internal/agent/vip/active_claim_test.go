@@ -69,7 +69,7 @@ func TestConflictPolicies(t *testing.T) {
 
 // Only a stranger's first claim ends the process. Another claim within ten minutes moves only that address.
 func TestAnotherClaimOfAStranger(t *testing.T) {
-	known := hold{stranger: &kv.Contested{MAC: strangerMAC.String(), Tries: 2}}
+	known := succession{stranger: &kv.Contested{MAC: strangerMAC.String(), Tries: 2}}
 	other := net.HardwareAddr{2, 0, 0, 0, 0, 8}
 	for _, policy := range []config.OnConflict{config.ConflictExit, config.ConflictQuit, config.ConflictContend} {
 		synctest.Test(t, func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestClaimsAroundTheProof(t *testing.T) {
 func TestAnnouncementAfterAHandoverByRecord(t *testing.T) {
 	for late, want := range map[time.Duration]how{lateAnnouncement - 1: holdEnded, lateAnnouncement: conflict} {
 		synctest.Test(t, func(t *testing.T) {
-			f, facts := newFakeVIP(nil), hold{previous: transferred.previous}
+			f, facts := newFakeVIP(nil), succession{previous: transferred.previous}
 			facts.previous.At = new(time.Now())
 			o := f.serve(t, facts, func(stop stopper) {
 				time.Sleep(late)
@@ -240,7 +240,7 @@ func TestAnnouncementAfterARelease(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(nil)
 				withMembers(f)
-				o := f.serve(t, hold{previous: test.previous}, func(stop stopper) {
+				o := f.serve(t, succession{previous: test.previous}, func(stop stopper) {
 					f.claim(memberMAC)
 					if test.want == holdEnded {
 						stop(stopped)

@@ -54,7 +54,7 @@ func TestAdopt(t *testing.T) {
 				assert.NoError(t, err)
 				f.adopt(nil, &Leftover{Leftover: binding.NewLeftover(address, f.Now()+3*time.Second)})
 				test.change(f)
-				held := &hold{lock: f}
+				held := &succession{lock: f}
 				o := f.vip.adopter.onHold(t.Context(), held, test.continued)
 				assert.Equal(t, test.adopted, held.adopted)
 				assert.Equal(t, test.adopted, !o.done())
@@ -82,7 +82,7 @@ func TestHooksOfALockThatIsNotAdopted(t *testing.T) {
 			f := newFakeVIP(nil)
 			f.showLock("s", test.record)
 			f.adopt(nil, nil)
-			assert.True(t, f.vip.adopter.onHold(t.Context(), &hold{lock: f, previous: test.record}, false).done())
+			assert.True(t, f.vip.adopter.onHold(t.Context(), &succession{lock: f, previous: test.record}, false).done())
 			assert.Equal(t, test.want, f.hookKinds(), name)
 		})
 	}
@@ -111,7 +111,7 @@ func TestHowLongALeftoverStays(t *testing.T) {
 			f.vip.adopter.run(t.Context())
 			assert.Equal(t, test.stays, f.Now(), name)
 			assert.Equal(t, []string{"unbind"}, f.recorded(), name)
-			assert.True(t, f.vip.adopter.onHold(t.Context(), &hold{lock: f}, true).done(), "%s: a later hold brings nothing back", name)
+			assert.True(t, f.vip.adopter.onHold(t.Context(), &succession{lock: f}, true).done(), "%s: a later hold brings nothing back", name)
 			assert.Empty(t, f.refreshes(), name)
 			assert.Equal(t, []config.HookEvent{config.HookLost}, f.hookKinds(), name)
 		})

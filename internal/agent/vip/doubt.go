@@ -6,7 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/internal/lib/latest"
 )
 
 const (
@@ -22,6 +25,12 @@ const (
 // doubt is the state of a lock's holder that hears neither a witness nor Consul. Either the switch has stalled, or this host
 // alone is cut off and has been replaced. So the address stays bound, but is probed instead of announced.
 type doubt struct {
+	segment    *segment
+	pace       *rate.Limiter // limits the probes of all addresses
+	serving    func() bool   // reports whether this host serves the address
+	reannounce latest.Wake   // begins the announcements anew
+	ended      func()        // tells the elector that a doubt has ended
+
 	lasts    atomic.Bool
 	probedAt atomic.Pointer[time.Time] // when the probes of a doubt last ended; nil: there were none
 
@@ -32,31 +41,31 @@ type doubt struct {
 }
 
 // follow begins a doubt when the link falls silent, and when Consul fails during a silence.
-func (d *doubt) follow(v *VIP, h heldLock) {
-	since := v.Link().SilentSince()
-	if since.IsZero() || d.lasts.Load() || (!since.After(d.checked) && !h.Outage()) || !v.Serving() {
+func (d *doubt) follow(lock lockView) {
+	since := d.segment.link.SilentSince()
+	if since.IsZero() || d.lasts.Load() || (!since.After(d.checked) && !lock.Outage()) || !d.serving() {
 		return
 	}
-	if !v.segment.source().IsValid() || v.segment.witnesses("").None() {
+	if !d.segment.source().IsValid() || d.segment.witnesses("").None() {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	d.checked, d.cancel = time.Now(), cancel
 	d.lasts.Store(true)
 	d.done.Go(func() {
-		if h.Confirm(ctx, h.Now()) == nil {
+		if lock.Confirm(ctx, lock.Now()) == nil {
 			cancel()
 		}
 	})
 	d.done.Go(func() {
 		defer cancel()
 		if clock.Sleep(ctx, doubtInterval) { // ask Consul first: if only this link is broken, probes would delay the failover
-			probeUntilHeard(ctx, v, since)
+			d.probeUntilHeard(ctx, since)
 			d.probedAt.Store(new(time.Now()))
-			defer v.reannounce.Set() // a client may have given up on the address
+			defer d.reannounce.Set() // a client may have given up on the address
 		}
 		d.lasts.Store(false)
-		v.election.update()
+		d.ended()
 	})
 }
 
@@ -75,11 +84,11 @@ func (d *doubt) within(age time.Duration) bool {
 }
 
 // probeUntilHeard probes the address until shortly after a silence has ended. A successor's answer arrives as a claim.
-func probeUntilHeard(ctx context.Context, v *VIP, silentSince time.Time) {
-	s := &v.segment
-	for left := lastProbes; left > 0 && v.env.doubtPace.Wait(ctx) == nil && v.Serving(); clock.Sleep(ctx, doubtInterval) {
+func (d *doubt) probeUntilHeard(ctx context.Context, silentSince time.Time) {
+	s := d.segment
+	for left := lastProbes; left > 0 && d.pace.Wait(ctx) == nil && d.serving(); clock.Sleep(ctx, doubtInterval) {
 		heard := s.witnessedSince(ctx, silentSince)
-		_ = s.wire().Probe(ctx, v.Config().Addr()) // the wire logs a frame that it cannot send
+		_ = s.wire().Probe(ctx, s.config().Addr()) // the wire logs a frame that it cannot send
 		if heard && left == lastProbes {
 			s.askMembers(ctx)
 		}

@@ -24,9 +24,9 @@ import (
 func TestHooksOfAHold(t *testing.T) {
 	conflicting := func(c *config.VIP) { c.OnConflict = config.ConflictExit }
 	for name, test := range map[string]struct {
-		hold hold
-		end  func(f *fakeVIP, stop stopper)
-		want []string
+		succession succession
+		end        func(f *fakeVIP, stop stopper)
+		want       []string
 	}{
 		"stopped": {free, func(_ *fakeVIP, stop stopper) { stop(stopped) },
 			[]string{"acquired 10.77.0.100 eth0: address bound", "released 10.77.0.100 eth0: " + stopped.Reason.Error()}},
@@ -47,7 +47,7 @@ func TestHooksOfAHold(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeVIP(conflicting)
-				f.serve(t, test.hold, func(stop stopper) { test.end(f, stop) })
+				f.serve(t, test.succession, func(stop stopper) { test.end(f, stop) })
 				assert.Equal(t, test.want, f.hooks.Texts())
 			})
 		})
@@ -123,15 +123,15 @@ func TestNoHooksBeforeTheAddressIsBound(t *testing.T) {
 
 func TestPreviousNode(t *testing.T) {
 	for name, test := range map[string]struct {
-		hold hold
-		want string
+		succession succession
+		want       string
 	}{
-		"unknown":     {hold{}, ""},
-		"transferred": {hold{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
-		"released":    {hold{previous: kv.Record{State: kv.RecordReleased, Node: "h2"}}, "h2"},
-		"taken":       {hold{previous: kv.Record{State: kv.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
+		"unknown":     {succession{}, ""},
+		"transferred": {succession{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
+		"released":    {succession{previous: kv.Record{State: kv.RecordReleased, Node: "h2"}}, "h2"},
+		"taken":       {succession{previous: kv.Record{State: kv.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
 	} {
-		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.hold.previousNode()) })
+		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.succession.previousNode()) })
 	}
 }
 
@@ -143,7 +143,7 @@ func TestUnboundHold(t *testing.T) {
 		v := New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.env)
 		f.end = lease.End{Kind: lease.SessionLost, Reason: lease.ErrSessionLost}
 		ended := make(chan outcome, 1)
-		go func() { ended <- v.runUnbound(ctx, &hold{lock: f}) }()
+		go func() { ended <- v.serveUnbound(ctx, &succession{lock: f}) }()
 		synctest.Wait()
 		assert.Equal(t, []string{"bound"}, f.recorded(), "it can be transferred at once")
 		events := f.hooks.Take()
@@ -181,7 +181,7 @@ func TestRival(t *testing.T) {
 
 func TestAnOwnerThatHasReleasedIsNotSilent(t *testing.T) {
 	f := freed{silent: []announcer.Host{{}}}
-	assert.True(t, f.previousSilent(&hold{}))
+	assert.True(t, f.previousSilent(&succession{}))
 	f.gone = time.Now()
-	assert.False(t, f.previousSilent(&hold{}))
+	assert.False(t, f.previousSilent(&succession{}))
 }

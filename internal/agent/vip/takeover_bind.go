@@ -47,7 +47,7 @@ const maxConfirmations = 3
 
 // confirmForBind makes sure that Consul has confirmed the lock lately, and after the last probe of another host. This host may
 // have lost the lock without noticing. The probe would then be the next holder's, which is about to bind too.
-func confirmForBind(ctx context.Context, lock heldLock, lastProbed func() time.Time) error {
+func confirmForBind(ctx context.Context, lock lockView, lastProbed func() time.Time) error {
 	probed := lastProbed()
 	for range maxConfirmations {
 		if err := lock.Confirm(ctx, lock.Now()-min(time.Since(probed), longestGap)); err != nil {
@@ -108,10 +108,10 @@ type phases struct {
 	once sync.Once
 }
 
-func newPhases(h *hold) *phases {
-	p := &phases{commit: h.commit, last: time.Now()}
-	if h.victim != nil && h.victim.sure {
-		p.detect = h.victim.dead.Found.Sub(h.victim.dead.Since)
+func newPhases(s *succession) *phases {
+	p := &phases{commit: s.commit, last: time.Now()}
+	if s.victim != nil && s.victim.sure {
+		p.detect = s.victim.dead.Found.Sub(s.victim.dead.Since)
 	}
 	return p
 }

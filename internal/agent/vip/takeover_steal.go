@@ -24,11 +24,11 @@ const proofCost = 4 * time.Millisecond
 // proveByMiss reports whether a steal needs no proof, because neither the victim nor any of the earlier keepers has sent a frame
 // since the victim fell silent. It then sets t.silence.
 func (t *takeover) proveByMiss(ctx context.Context, keepers []announcer.Host) bool {
-	if !t.hold.victim.sure || t.proofs > 0 {
+	if !t.succession.victim.sure || t.proofs > 0 {
 		return false
 	}
 	t.vip.waiting.begin(waitMiss)
-	s := t.hold.victim.silence()
+	s := t.succession.victim.silence()
 	s.hosts = append(s.hosts, keepers...)
 	if t.anyAnswers(ctx, keepers) || !t.awaitMiss(ctx, s) {
 		return false

@@ -3,6 +3,12 @@ package vip
 import (
 	"bytes"
 	"context"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,4 +129,28 @@ func TestOnLossAsCurrentlyConfigured(t *testing.T) {
 		f.contender.ends <- lease.End{Kind: lease.LockLost, Reason: lease.ErrLockLost}
 		require.ErrorIs(t, <-result, lease.ErrLockLost)
 	})
+}
+
+// The unbind precedes the release of the lock because contend calls Release after serve has returned. "Why there is one owner" in
+// docs/internals/protocol.md rests on this.
+func TestOnlyTheLoopReleasesTheLock(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	require.NoError(t, err)
+	var uses []string
+	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		require.NoError(t, err)
+		function := ""
+		for node := range ast.Preorder(file) {
+			switch n := node.(type) {
+			case *ast.FuncDecl:
+				function = n.Name.Name
+			case *ast.SelectorExpr:
+				if n.Sel.Name == "Release" || (function == "contend" && n.Sel.Name == "serve") {
+					uses = append(uses, function+": "+n.Sel.Name)
+				}
+			}
+		}
+	}
+	assert.Equal(t, []string{"contend: serve", "contend: Release"}, uses)
 }

@@ -54,7 +54,7 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 	keeper := h2
 	keeper.Keep = keepNonce
 	for name, test := range map[string]struct {
-		facts   hold
+		facts   succession
 		prepare func(*fakeVIP)
 		want    wait
 	}{
@@ -69,7 +69,7 @@ func TestALongWaitOfTheHolderIsLoggedOnceAndShown(t *testing.T) {
 			f.silent.Store(true)
 			time.AfterFunc(lasts, func() { f.silent.Store(false); f.confirm() })
 		}, waitConfirmation},
-		"keeper": {hold{previous: crashed.previous, before: []kv.Before{keeper}}, slowProof(announcer.WaitsForRelease), waitKeeper},
+		"keeper": {succession{previous: crashed.previous, before: []kv.Before{keeper}}, slowProof(announcer.WaitsForRelease), waitKeeper},
 		"cap": {free, func(f *fakeVIP) {
 			f.vip.env.MaxARPRate = 15
 			time.AfterFunc(lasts, func() { f.Announcement().MayAnnounce() })
@@ -123,7 +123,7 @@ func TestAnUnboundAddressWaitsForItsHooks(t *testing.T) {
 		f.end = stopped
 		f.hooks.Set([]config.Hook{{On: []config.HookEvent{config.HookAcquired}, Timeout: time.Minute}}, nil)
 		f.vip = New(config.VIP{Prefix: netip.MustParsePrefix("10.0.0.1/32"), Unbound: true}, link.New(&net.Interface{}, nil), nil, f.vip.env)
-		go f.vip.runUnbound(ctx, &hold{lock: f})
+		go f.vip.serveUnbound(ctx, &succession{lock: f})
 		f.checkWaits(5 * time.Second)
 		events := f.hooks.Take()
 		require.Len(t, events, 1)
