@@ -30,13 +30,13 @@ var availabilityMutations = []mutation{
 	},
 	{
 		"the watchdog counts a keeper's address as working",
-		"internal/agent/vip/vip_run.go",
+		"internal/agent/vip/run.go",
 		"	defer v.alive.Wait()\n", "	defer func() {\nif !v.Keeping() {\nv.alive.Wait()\n}\n}()\n",
 		"counts as stuck", "long outage$",
 	},
 	{
 		"a conflict in an outage ends the process, with the addresses that it keeps",
-		"internal/agent/vip/vip_run.go",
+		"internal/agent/vip/run.go",
 		"end.Outage = lock.Outage() || lock.Remaining() <= 0", "_ = lock",
 		"although its owner may keep it|in an outage", "long outage and a fault of an address",
 	},

@@ -22,13 +22,13 @@ var keepMutations = []mutation{
 	},
 	{
 		"the keeper with the smaller MAC never yields",
-		"internal/agent/vip/keeper_rivals.go",
+		"internal/agent/vip/keeper.go",
 		" && r.last.Sub(r.first) < rivalYields", "",
 		"beside the member that has the lock|has not one owner|although frames have arrived", "long outage and a split",
 	},
 	{
 		"a keeper yields to the answer of a switch",
-		"internal/agent/vip/keeper_rivals.go",
+		"internal/agent/vip/keeper.go",
 		"return silent, false", "return silent, true",
 		"the keeper has yielded to the switch", "TestSwitchAnswersForARivalThatHasLetGo",
 	},

@@ -6,13 +6,13 @@ const keepsEvidence = "answers for the address break no row of a proof"
 var takeoverMutations = []mutation{
 	{
 		"an address is bound without a probe",
-		"internal/agent/vip/hold.go",
+		"internal/agent/vip/succession.go",
 		"case len(d.probed) == 0 && !f.contested:", "case !f.contested:",
 		"two hosts answer", "^(kill|move|pause)$",
 	},
 	{
 		"released is sent before the address is unbound",
-		"internal/agent/vip/active_release.go",
+		"internal/agent/vip/active.go",
 		"	return a.unbind(", "	if handover {\n\t\tv.segment.sendReleased(v.segment.successorMAC(record), peer.Nonce(record))\n\t}\n\treturn a.unbind(",
 		"two hosts answer", "move|drain|pause",
 	},
@@ -24,13 +24,13 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"the lock is released before the unbind",
-		"internal/agent/vip/vip_run.go",
+		"internal/agent/vip/run.go",
 		"	return a.release(ctx, o)\n", "late, cancel := context.WithTimeout(context.Background(), binding.RefreshInterval/4)\ncontext.AfterFunc(late, func() {\ncancel()\n_ = a.binding.Unbind()\n})\na.stopSending()\nreturn o\n",
 		"two hosts answer", "",
 	},
 	{
 		"every conflict ends the process",
-		"internal/agent/vip/hold.go",
+		"internal/agent/vip/succession.go",
 		"how:       contested,", "how:       conflict,",
 		"ended because of one address|ended with 5, which no recent fault explains", "",
 	},
@@ -102,13 +102,13 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"a victim's claim is a stranger's",
-		"internal/agent/vip/active_claim.go",
+		"internal/agent/vip/active.go",
 		"	_ = a.confirm(ctx, 0) //", "	return a.yieldTo(claim) //",
 		"counts as a stranger", "^(stall of a host|suspend|move|pause)$",
 	},
 	{
 		"the claim of a member is a stranger's",
-		"internal/agent/vip/active_claim.go",
+		"internal/agent/vip/active.go",
 		"if certain && !byMember {", "if certain {",
 		"which had taken", "^(stall of a host|agent cut off|agent frozen|move|pause)$",
 	},
@@ -120,7 +120,7 @@ var takeoverMutations = []mutation{
 	},
 	{
 		"an address that was taken is bound unasked",
-		"internal/agent/vip/hold.go",
+		"internal/agent/vip/succession.go",
 		"func (n *victim) silence() silence {",
 		"func renew[T any](p **T) { *p = new(T) }\nfunc (n *victim) silence() silence {\n" +
 			"renew(&n.dead.Silent)\nn.dead.Since = time.Now().Add(time.Hour)\nn.dead.Silent.Set(hostwatch.Miss{At: n.dead.Since, Until: n.dead.Since})",

@@ -1,6 +1,7 @@
 package vip
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -10,11 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/fitness"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/kv"
@@ -121,20 +124,6 @@ func TestNoHooksBeforeTheAddressIsBound(t *testing.T) {
 	})
 }
 
-func TestPreviousNode(t *testing.T) {
-	for name, test := range map[string]struct {
-		succession succession
-		want       string
-	}{
-		"unknown":     {succession{}, ""},
-		"transferred": {succession{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
-		"released":    {succession{previous: kv.Record{State: kv.RecordReleased, Node: "h2"}}, "h2"},
-		"taken":       {succession{previous: kv.Record{State: kv.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
-	} {
-		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.succession.previousNode()) })
-	}
-}
-
 // An address with bind = false is served by hooks, which must succeed.
 func TestUnboundHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -184,4 +173,113 @@ func TestAnOwnerThatHasReleasedIsNotSilent(t *testing.T) {
 	assert.True(t, f.previousSilent(&succession{}))
 	f.gone = time.Now()
 	assert.False(t, f.previousSilent(&succession{}))
+}
+
+// A logger from an earlier state shows the current state.
+func TestLoggerShowsTheCurrentState(t *testing.T) {
+	for format, want := range map[string]string{
+		"text": "[INFO]  state changed: state=standby vip=10.77.0.100 from=\"\" reason=started\n" +
+			"[INFO]  early: state=standby vip=10.77.0.100\n" +
+			"[INFO]  state changed: state=acquired vip=10.77.0.100 from=standby reason=\"lock acquired\" lasted=2s record=held\n" +
+			"[INFO]  early: state=acquired vip=10.77.0.100\n",
+		"JSON": `{"@level":"info","@message":"state changed","from":"","reason":"started","state":"standby","vip":"10.77.0.100"}` + "\n" +
+			`{"@level":"info","@message":"early","state":"standby","vip":"10.77.0.100"}` + "\n" +
+			`{"@level":"info","@message":"state changed","from":"standby","lasted":"2s","reason":"lock acquired","record":"held","state":"acquired","vip":"10.77.0.100"}` + "\n" +
+			`{"@level":"info","@message":"early","state":"acquired","vip":"10.77.0.100"}` + "\n",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var out bytes.Buffer
+			f := newFakeVIP(nil)
+			log := hclog.New(&hclog.LoggerOptions{Output: &out, JSONFormat: format == "JSON", DisableTime: true})
+			env := f.vip.env
+			env.log = log
+			v := New(*f.vip.Config(), f.vip.Link(), nil, env)
+			early := v.log
+			v.state.enter(stateStandby, "started")
+			early.Info("early")
+			time.Sleep(2 * time.Second)
+			v.state.enter(stateAcquired, "lock acquired", "record", "held")
+			early.Info("early")
+			require.Equal(t, want, out.String(), format)
+		})
+	}
+}
+
+// unboundVIP returns a VIP with bind = false and a hook that attaches it. It shares the environment of f.
+func (f *fakeVIP) unboundVIP(prefix, group string) *VIP {
+	f.hooks.Set([]config.Hook{{Name: "attach", On: []config.HookEvent{config.HookAcquired}, Timeout: time.Second}}, nil)
+	return New(config.VIP{Prefix: netip.MustParsePrefix(prefix), Unbound: true, Group: group}, link.New(&net.Interface{}, nil), nil, f.vip.env)
+}
+
+// failHold runs a hold in which the hook fails some times.
+func failHold(v *VIP, failures int) {
+	defer v.attachment.begin(context.Background(), false)()
+	for range failures {
+		v.attachment.reporter()(errTest)
+	}
+}
+
+func TestAGroupSharesTheWarningOfAHook(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		v, sibling, alone := f.unboundVIP("10.0.0.1/32", "web"), f.unboundVIP("10.0.0.2/32", "web"), f.unboundVIP("10.0.0.3/32", "")
+		failHold(v, attachTries-1)
+		failHold(v, attachTries-1)
+		require.NoError(t, v.terms().Warning, "each hold counts anew")
+
+		failHold(v, attachTries)
+		assert.Equal(t, kv.Unattached, kv.MeaningOf(v.terms().Warning).Kind)
+		assert.NoError(t, alone.terms().Warning)
+		defer sibling.attachment.begin(t.Context(), false)()
+		sibling.attachment.reporter()(nil)
+		assert.Equal(t, v.terms().Warning, sibling.terms().Warning)
+		assert.Error(t, sibling.terms().Warning, "its own hook says nothing of the other address")
+	})
+}
+
+func TestWarningsOfAHookGrowLonger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")
+		lasts := func(minutes time.Duration) {
+			failHold(v, 2*attachTries)
+			time.Sleep(minutes*time.Minute - time.Second)
+			assert.Error(t, v.terms().Warning)
+			time.Sleep(2 * time.Second)
+			assert.NoError(t, v.terms().Warning)
+		}
+		for _, minutes := range []time.Duration{10, 20, 40, 60, 60} {
+			lasts(minutes)
+		}
+		end := v.attachment.begin(t.Context(), false)
+		v.attachment.reporter()(nil)
+		end()
+		lasts(10)
+	})
+}
+
+func TestAHookThatTheEndOfItsHoldKillsHasNotFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")
+		hold, finish := context.WithCancel(t.Context())
+		defer v.attachment.begin(hold, false)()
+		report := v.attachment.reporter()
+		for range attachTries - 1 {
+			report(errTest)
+		}
+		finish()
+		report(errTest)
+		assert.NoError(t, v.terms().Warning)
+	})
+}
+
+// Clients cannot reach a busy service if its address is not attached.
+func TestABusyHostGivesUpAnAddressThatItCannotAttach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")
+		v.fitness.Arrived(kv.Record{}, true)
+		v.Require(fitness.Checks{Warning: errTest})
+		require.True(t, v.terms().Busy)
+		failHold(v, attachTries)
+		assert.False(t, v.terms().Busy)
+	})
 }

@@ -54,19 +54,6 @@ type adopter struct {
 	finished bool          // the previous process's hold was adopted, or has ended
 }
 
-// Adopt lets the VIP adopt what the previous process has left. Call it before Run.
-func (v *VIP) Adopt(from PreviousProcess) {
-	a := &adopter{owner: v.newOwner(v.newBinding(from.Now), nil), PreviousProcess: from, leaveBy: from.Now() + v.Config().DeadMan}
-	if l := from.Leftover; l != nil {
-		a.binding.Adopt(l.Leftover)
-		a.leaveBy = l.GoneBy()
-		v.become(possession{presence: leftOver, binding: a.binding})
-	}
-	v.adopter = a
-}
-
-func (a *adopter) planned() bool { return a.Planned(a.vip.Config().Addr()) }
-
 // run returns when the VIP may contend for its lock.
 func (a *adopter) run(ctx context.Context) {
 	if a.Leftover != nil {
@@ -77,13 +64,6 @@ func (a *adopter) run(ctx context.Context) {
 	if o := a.serve(ctx, a, a.vip.alive); o.how != adopted && o.how != holdEnded {
 		a.end(o)
 	}
-}
-
-func (a *adopter) refresh(context.Context, outageMode) outcome { return outcome{} }
-
-// onClaim gives up the address. The claim is probably the successor's, so it counts as no conflict.
-func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome {
-	return a.notAdopted(false)
 }
 
 // review ends the role once the address can be adopted. Otherwise the address stays bound until another member has the lock. That
@@ -109,6 +89,27 @@ func (a *adopter) review(outageMode) (outcome, <-chan struct{}) {
 	return outcome{}, changed
 }
 
+// keep starts a keeper if the saved keys would have allowed the previous process to keep the address, and reports whether it has.
+func (a *adopter) keep() bool {
+	v := a.vip
+	v.election.mayBind <- struct{}{}
+	defer func() { <-v.election.mayBind }()
+	keys, _ := v.env.locks.State()
+	k, record := &keeper{owner: newOwner(v, a.binding, nil), adopted: true}, keys.Locks[v.state.vip].Record
+	for _, b := range record.PreviousOwners().All() {
+		if b.Node == v.env.locks.Node() && k.nonce == "" {
+			k.nonce, k.rivals.silent = b.Keep, record.Silent
+		}
+	}
+	a.kept = !k.check(v.election.mode(), keys).done() && a.adopt(binding.KeepPermit(v.Config().DeadMan))
+	if a.kept {
+		v.become(possession{presence: arriving, binding: a.binding})
+		k.listener = v.segment.listen()
+		k.keep("address adopted")
+	}
+	return a.kept
+}
+
 // successorWait reports whether the keys show that node has lost a lock, and if so how long to wait for the next holder.
 // node is empty if it is not known.
 func successorWait(keys *kv.State, name, node string) (wait time.Duration, lost bool) {
@@ -125,41 +126,11 @@ func successorWait(keys *kv.State, name, node string) (wait time.Duration, lost 
 	return 0, !own || l.Session != l.Record.Session
 }
 
-// adopt extends the leftover's lifetime, and reports whether that has succeeded. It never binds an expired address again.
-func (a *adopter) adopt(p binding.Permit) bool {
-	if a.finished {
-		return false
-	}
-	if !a.vip.Config().Unbound {
-		if !a.binding.Put(p).Extended() {
-			return false
-		}
-		// An address with bind = false reports its adoption when its hold begins, because the hold needs the results of the acquired hook.
-		a.vip.events.adopted(a.planned())
-	}
-	a.finished = true
-	return true
-}
+func (a *adopter) refresh(context.Context, outageMode) outcome { return outcome{} }
 
-// keep starts a keeper if the saved keys would have allowed the previous process to keep the address, and reports whether it has.
-func (a *adopter) keep() bool {
-	v := a.vip
-	v.election.mayBind <- struct{}{}
-	defer func() { <-v.election.mayBind }()
-	keys, _ := v.env.locks.State()
-	k, record := &keeper{owner: v.newOwner(a.binding, nil), adopted: true}, keys.Locks[v.state.vip].Record
-	for _, b := range record.PreviousOwners().All() {
-		if b.Node == v.env.locks.Node() && k.nonce == "" {
-			k.nonce, k.rivals.silent = b.Keep, record.Silent
-		}
-	}
-	a.kept = !k.check(v.election.mode(), keys).done() && a.adopt(binding.KeepPermit(v.Config().DeadMan))
-	if a.kept {
-		v.become(possession{presence: arriving, binding: a.binding})
-		k.listener = v.segment.listen()
-		k.keep("address adopted")
-	}
-	return a.kept
+// onClaim gives up the address. The claim is probably the successor's, so it counts as no conflict.
+func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome {
+	return a.notAdopted(false)
 }
 
 // onHold handles a lock that was adopted from the previous process. The hold continues only if that process had finished its
@@ -183,6 +154,22 @@ func (a *adopter) onHold(ctx context.Context, s *succession, continued bool) out
 		return o
 	}
 	return outcome{}
+}
+
+// adopt extends the leftover's lifetime, and reports whether that has succeeded. It never binds an expired address again.
+func (a *adopter) adopt(p binding.Permit) bool {
+	if a.finished {
+		return false
+	}
+	if !a.vip.Config().Unbound {
+		if !a.binding.Put(p).Extended() {
+			return false
+		}
+		// An address with bind = false reports its adoption when its hold begins, because the hold needs the results of the acquired hook.
+		a.vip.events.adopted(a.planned())
+	}
+	a.finished = true
+	return true
 }
 
 // notAdopted is the outcome for an address that the previous process served, and that this one cannot go on serving. This process
@@ -214,3 +201,5 @@ func (a *adopter) end(o outcome) {
 		v.events.left(o, lease.End{Reason: o.err}, unbinding{lapsed: true})
 	}
 }
+
+func (a *adopter) planned() bool { return a.Planned(a.vip.Config().Addr()) }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
-	"github.com/consul-vip/consul-vip/internal/agent/binding"
 	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
 	"github.com/consul-vip/consul-vip/internal/lib/latest"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
@@ -189,58 +188,6 @@ func TestWhomALockWasTakenFrom(t *testing.T) {
 	})
 }
 
-// A previous owner that was only silent is back, and claims the address until it hears
-// the new owner.
-func TestAPreviousOwnerIsBack(t *testing.T) {
-	for name, facts := range map[string]func(*fakeVIP) succession{
-		"taken from it":     takenFromH2,
-		"silence was proof": func(f *fakeVIP) succession { f.Proof.By = announcer.ProvedByWitness; return crashed },
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := newFakeVIP(nil)
-				f.serve(t, facts(f), func(stop stopper) {
-					before := len(f.recorded())
-					f.claim(victimMAC)
-					assert.Equal(t, []string{"confirm", "announce again"}, f.recorded()[before:])
-					f.vip.OnHostHeard()
-					synctest.Wait()
-					assert.Equal(t, []string{"announce again"}, f.recorded()[before+2:])
-					stop(stopped)
-				})
-			})
-			synctest.Test(t, func(t *testing.T) {
-				f := newFakeVIP(nil)
-				o := f.serve(t, facts(f), func(stopper) {
-					time.Sleep(binding.LongestLifetime(f.vip.Config().DeadMan) + time.Second)
-					f.vip.OnHostHeard()
-					synctest.Wait()
-					assert.NotContains(t, f.recorded(), "announce again")
-					f.claim(victimMAC)
-					assert.Contains(t, f.recorded(), "announce again", "its machine may have been paused, and the lifetime with it")
-					time.Sleep(binding.LongestLifetime(f.vip.Config().DeadMan) + time.Second)
-					f.claim(victimMAC)
-				})
-				assert.Equal(t, conflict, o.how, "its lifetime has ended by then")
-			})
-			synctest.Test(t, func(t *testing.T) {
-				f := newFakeVIP(nil)
-				o := f.serve(t, facts(f), func(stopper) {
-					f.lost.Store(true)
-					f.claim(victimMAC)
-				})
-				assert.Equal(t, holdEnded, o.how, "the lock is its own again")
-				assert.NotContains(t, f.recorded(), "announce again")
-			})
-		})
-	}
-	synctest.Test(t, func(t *testing.T) {
-		f := newFakeVIP(nil)
-		o := f.serve(t, crashed, func(stopper) { f.claim(victimMAC) })
-		assert.Equal(t, conflict, o.how, "it has proved its release")
-	})
-}
-
 var memberGateway = netip.MustParseAddr("10.0.0.254")
 
 // withMembers lets Consul show the member h3 and its MAC.
@@ -250,69 +197,4 @@ func withMembers(f *fakeVIP) { f.keys = fixture.OwnedBy(fixture.OwnerHost, "s2",
 func onMembersSegment(f *fakeVIP) {
 	withMembers(f)
 	f.vip.Link().SetIdentity(netif.Identity{Addrs: fixture.Prefixes("10.0.0.11/24"), Gateway: memberGateway})
-}
-
-// A member's claim comes from the next owner or is a conflict. Only Consul can tell which.
-func TestClaimOfAMember(t *testing.T) {
-	for name, test := range map[string]struct {
-		lost   bool
-		policy config.OnConflict
-		want   how
-	}{
-		"lock taken":         {true, config.ConflictExit, holdEnded},
-		"lock held":          {false, config.ConflictExit, conflict},
-		"lock held, defend":  {false, config.ConflictDefend, holdEnded},
-		"lock taken, defend": {true, config.ConflictDefend, holdEnded},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := newFakeVIP(func(c *config.VIP) { c.OnConflict = test.policy })
-				withMembers(f)
-				f.lost.Store(test.lost)
-				o := f.serve(t, free, func(stop stopper) {
-					time.Sleep(time.Second)
-					f.claim(memberMAC)
-					assert.Equal(t, []string{"bind", "bound", "announce", "unbind", "confirm"}, f.recorded()[:5])
-					if test.want == holdEnded && !test.lost {
-						assert.Contains(t, f.recorded()[5:], "bind", "it is still ours")
-						stop(stopped)
-					}
-				})
-				assert.Equal(t, test.want, o.how)
-			})
-		})
-	}
-	t.Run("Consul silent", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			f := newFakeVIP(nil)
-			withMembers(f)
-			f.silent.Store(true)
-			o := f.serve(t, free, func(stop stopper) {
-				f.claim(memberMAC)
-				time.Sleep(10 * confirmTimeout)
-				assert.Equal(t, "confirm", f.recorded()[len(f.recorded())-1], "unbound until Consul answers")
-				stop(lease.End{Kind: lease.Taken, Reason: errTest})
-			})
-			assert.Equal(t, holdEnded, o.how)
-			require.NoError(t, f.vip.exit(lease.End{Kind: lease.Taken, Reason: errTest}, o), "no exit")
-		})
-	})
-}
-
-// A broadcast may overtake an answer of the owner that hands over.
-func TestAnswerAfterReleased(t *testing.T) {
-	for late, want := range map[time.Duration]how{lateAnswer - 1: holdEnded, lateAnnouncement - 1: holdEnded, lateAnnouncement: conflict} {
-		synctest.Test(t, func(t *testing.T) {
-			f := newFakeVIP(nil)
-			f.ReleasedAt = time.Now()
-			o := f.serve(t, transferred, func(stop stopper) {
-				time.Sleep(late)
-				f.claim(victimMAC)
-				if want == holdEnded {
-					stop(stopped)
-				}
-			})
-			assert.Equal(t, want, o.how)
-		})
-	}
 }

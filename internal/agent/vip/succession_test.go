@@ -6,8 +6,32 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
+
+func TestNewSuccession(t *testing.T) {
+	held := &lease.Acquisition{Previous: crashed.previous, Before: crashed.before}
+	got := newSuccession(nil, held, nil)
+	assert.Equal(t, crashed.before, got.before)
+	assert.Equal(t, []any{"previous_owner", "h2", "record", "held"}, got.fields())
+	assert.Equal(t, []any{"transferred_by", "h2", "record", "handover"}, transferred.fields())
+	assert.Nil(t, unknown.fields())
+}
+
+func TestPreviousNode(t *testing.T) {
+	for name, test := range map[string]struct {
+		succession succession
+		want       string
+	}{
+		"unknown":     {succession{}, ""},
+		"transferred": {succession{previous: kv.Record{State: kv.RecordHandover, From: "h2", Node: "h1"}}, "h2"},
+		"released":    {succession{previous: kv.Record{State: kv.RecordReleased, Node: "h2"}}, "h2"},
+		"taken":       {succession{previous: kv.Record{State: kv.RecordHeld, Node: "h2"}, victim: &victim{node: "h2"}}, "h2"},
+	} {
+		t.Run(name, func(t *testing.T) { assert.Equal(t, test.want, test.succession.previousNode()) })
+	}
+}
 
 func TestRemainingOwners(t *testing.T) {
 	type owners = []kv.Before

@@ -1,36 +1,17 @@
 package vip
 
 import (
-	"context"
 	"net"
 	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/hostwatch"
 	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
-
-// lockView is a lock that is held: *lease.Hold.
-type lockView interface {
-	Acquired() lease.Acquisition
-	Now() time.Duration // the clock of the hold deadline
-	Remaining() time.Duration
-	Certain() bool
-	CertainChanged() <-chan struct{}
-	Confirm(ctx context.Context, since time.Duration) error
-	ConfirmIfBlind(ctx context.Context) error
-	Silent(owners []kv.Before, lasts time.Duration)
-	StillSilent() []kv.Before
-	Keeps() string
-	ShowsKeeps(s *kv.State) bool
-	Outage() bool
-	Tolerated(stranger string)
-	Bound(took time.Duration)
-	Ended() lease.End
-}
 
 // hold is one period in which this process holds the lock, with what the record said when it began.
 type succession struct {
@@ -116,112 +97,6 @@ func (s *succession) previousNode() string {
 	return s.previous.Node
 }
 
-// releaseKind is how the owner that transferred the lock has released the address.
-type releaseKind int
-
-const (
-	notReleased     releaseKind = iota // or there is no such owner
-	releasedOnReady                    // in answer to ready
-	releasedEarly                      // before ready, so nobody has announced the address since
-)
-
-// need is the evidence that a takeover needs before it binds the address.
-type need int
-
-const (
-	needNothing need = iota
-	needMiss         // a recent miss of the host check and no sign of the keepers, or else a proof
-	needProof        // on the wire
-)
-
-// decision says who may have the address, and how a takeover rules them out.
-type decision struct {
-	owners  []kv.Before // the previous owners that must be ruled out
-	probed  []kv.Before // owners, plus an unknown host if the address was vacant, so that probes are broadcast
-	silent  []kv.Before // previous owners that need not be ruled out, but may return
-	keepers []kv.Before // those of the owners that were silent already for the last owner
-	needs   need
-}
-
-// takeoverFacts are what a takeover knows when it decides who may have the address.
-type takeoverFacts struct {
-	previous  kv.Record   // the record that was found when the lock was acquired
-	before    []kv.Before // the hosts whose kernels may still have the address
-	departed  []kv.Before // the record's silent owners that have left the cluster for good
-	vacant    bool        // no member has had the address for a while, so any machine may have taken it
-	contested bool        // a stranger had the address in the last minutes
-	stolen    bool        // the lock was stolen from a host that does not answer
-	askedAll  bool        // "failover" has asked every member whether it serves the address
-	capped    bool        // max_arp_rate is set
-}
-
-// decide returns what the takeover has to do after a kind of release. It reads only its arguments.
-func decide(f takeoverFacts, r releaseKind) (d decision) {
-	d.owners, d.silent = f.before, f.previous.Silent
-	switch {
-	case r == releasedEarly: // a silent owner may be back, and be the only host with the address
-		recent, lapsed := split(f.otherSilent(), isRecent)
-		d.owners, d.silent = append(f.others(), recent...), lapsed
-	case r == releasedOnReady:
-		d.owners = f.others()
-	case !f.askedAll && slices.ContainsFunc(f.previous.Silent, f.mayStillKeep):
-		// An earlier keeper was silent, but may be back. If the last owner has yielded to it in an outage, the record does not say so.
-		d.keepers, d.silent = split(f.previous.Silent, f.mayStillKeep)
-		d.owners = slices.Concat(f.before, d.keepers)
-	case f.vacant, f.contested:
-		// An unknown machine may have the address, so the probes are broadcast. Even the owners whose lifetime has ended stay listed,
-		// because their answers would otherwise count as a conflict.
-	case f.previous.State == kv.RecordReleased:
-		d.owners, d.silent = split(f.before, isRecent)
-	}
-	d.probed = d.owners
-	if unknown := (kv.Before{}); f.vacant && !slices.Contains(d.owners, unknown) {
-		d.probed = append(slices.Clip(d.owners), unknown)
-	}
-	switch {
-	case len(d.probed) == 0 && !f.contested:
-		d.needs = needNothing
-	case f.stolen && (len(d.keepers) == 0 || f.capped): // under the cap, a proof takes many seconds for each address
-		d.needs = needMiss
-	default:
-		d.needs = needProof
-	}
-	return d
-}
-
-func (f takeoverFacts) mayStillKeep(b kv.Before) bool {
-	return isKeeper(b) && !slices.Contains(f.departed, b)
-}
-
-// others returns the hosts whose kernels may have the address after the released frame of a handover.
-func (f takeoverFacts) others() []kv.Before {
-	return slices.DeleteFunc(slices.Clone(f.before), func(b kv.Before) bool { return b.Node == f.previous.From })
-}
-
-// otherSilent returns the record's silent owners, without this host in a handover. An owner on another segment hears no previous
-// owner. So when it hands the address back, its record lists this host as silent.
-func (f takeoverFacts) otherSilent() []kv.Before {
-	if f.previous.State != kv.RecordHandover {
-		return f.previous.Silent
-	}
-	return f.previous.PreviousOwners().Without(f.previous.Node).Silent
-}
-
-func isRecent(b kv.Before) bool { return !b.Lapsed }
-func isKeeper(b kv.Before) bool { return b.Keep != "" }
-
-// split divides previous owners into those that match and the rest.
-func split(owners []kv.Before, match func(kv.Before) bool) (matching, rest []kv.Before) {
-	for _, b := range owners {
-		if match(b) {
-			matching = append(matching, b)
-		} else {
-			rest = append(rest, b)
-		}
-	}
-	return matching, rest
-}
-
 // stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.
 func (s *succession) stillContested(claim announcer.Claim) outcome {
 	tries := 1
@@ -257,4 +132,123 @@ func victimOf(held *lease.Acquisition, owner kv.Owner, d *hostwatch.Dead) *victi
 // silence returns the verdict of the host check.
 func (n *victim) silence() silence {
 	return silence{hosts: []announcer.Host{n.host}, since: n.dead.Since, verdict: &n.dead}
+}
+
+// takeoverFacts are what a takeover knows when it decides who may have the address.
+type takeoverFacts struct {
+	previous  kv.Record   // the record that was found when the lock was acquired
+	before    []kv.Before // the hosts whose kernels may still have the address
+	departed  []kv.Before // the record's silent owners that have left the cluster for good
+	vacant    bool        // no member has had the address for a while, so any machine may have taken it
+	contested bool        // a stranger had the address in the last minutes
+	stolen    bool        // the lock was stolen from a host that does not answer
+	askedAll  bool        // "failover" has asked every member whether it serves the address
+	capped    bool        // max_arp_rate is set
+}
+
+// releaseKind is how the owner that transferred the lock has released the address.
+type releaseKind int
+
+const (
+	notReleased     releaseKind = iota // or there is no such owner
+	releasedOnReady                    // in answer to ready
+	releasedEarly                      // before ready, so nobody has announced the address since
+)
+
+// decision says who may have the address, and how a takeover rules them out.
+type decision struct {
+	owners  []kv.Before // the previous owners that must be ruled out
+	probed  []kv.Before // owners, plus an unknown host if the address was vacant, so that probes are broadcast
+	silent  []kv.Before // previous owners that need not be ruled out, but may return
+	keepers []kv.Before // those of the owners that were silent already for the last owner
+	needs   need
+}
+
+// need is the evidence that a takeover needs before it binds the address.
+type need int
+
+const (
+	needNothing need = iota
+	needMiss         // a recent miss of the host check and no sign of the keepers, or else a proof
+	needProof        // on the wire
+)
+
+// decide returns what the takeover has to do after a kind of release. It reads only its arguments.
+func decide(f takeoverFacts, r releaseKind) (d decision) {
+	d.owners, d.silent = f.before, f.previous.Silent
+	switch {
+	case r == releasedEarly: // a silent owner may be back, and be the only host with the address
+		recent, lapsed := split(f.otherSilent(), isRecent)
+		d.owners, d.silent = append(f.others(), recent...), lapsed
+	case r == releasedOnReady:
+		d.owners = f.others()
+	case !f.askedAll && slices.ContainsFunc(f.previous.Silent, f.mayStillKeep):
+		// An earlier keeper was silent, but may be back. If the last owner has yielded to it in an outage, the record does not say so.
+		d.keepers, d.silent = split(f.previous.Silent, f.mayStillKeep)
+		d.owners = slices.Concat(f.before, d.keepers)
+	case f.vacant, f.contested:
+		// An unknown machine may have the address, so the probes are broadcast. Even the owners whose lifetime has ended stay listed,
+		// because their answers would otherwise count as a conflict.
+	case f.previous.State == kv.RecordReleased:
+		d.owners, d.silent = split(f.before, isRecent)
+	}
+	d.probed = d.owners
+	if unknown := (kv.Before{}); f.vacant && !slices.Contains(d.owners, unknown) {
+		d.probed = append(slices.Clip(d.owners), unknown)
+	}
+	switch {
+	case len(d.probed) == 0 && !f.contested:
+		d.needs = needNothing
+	case f.stolen && (len(d.keepers) == 0 || f.capped): // under the cap, a proof takes many seconds for each address
+		d.needs = needMiss
+	default:
+		d.needs = needProof
+	}
+	return d
+}
+
+// otherSilent returns the record's silent owners, without this host in a handover. An owner on another segment hears no previous
+// owner. So when it hands the address back, its record lists this host as silent.
+func (f takeoverFacts) otherSilent() []kv.Before {
+	if f.previous.State != kv.RecordHandover {
+		return f.previous.Silent
+	}
+	return f.previous.PreviousOwners().Without(f.previous.Node).Silent
+}
+
+// others returns the hosts whose kernels may have the address after the released frame of a handover.
+func (f takeoverFacts) others() []kv.Before {
+	return slices.DeleteFunc(slices.Clone(f.before), func(b kv.Before) bool { return b.Node == f.previous.From })
+}
+
+func (f takeoverFacts) mayStillKeep(b kv.Before) bool {
+	return isKeeper(b) && !slices.Contains(f.departed, b)
+}
+
+// departed returns the silent owners that have no member key any more. The members delete that key after ten minutes in which
+// they have not heard the host. Without this rule, a scrapped host would delay every failover for ever.
+func departed(silent []kv.Before, keys *kv.State, mode config.Takeover) []kv.Before {
+	if keys == nil || keys.Filtered || mode == config.TakeoverStrict {
+		return nil
+	}
+	gone, _ := split(silent, func(b kv.Before) bool {
+		return keys.Members[b.Node].Session == "" && keys.Former[b.Node].Index == 0
+	})
+	return gone
+}
+
+func isRecent(b kv.Before) bool { return !b.Lapsed }
+
+func isKeeper(b kv.Before) bool { return b.Keep != "" }
+
+// split divides previous owners into those that match and the rest.
+func split(owners []kv.Before, match func(kv.Before) bool) (matching, rest []kv.Before) {
+	for _, b := range owners {
+		if match(b) {
+			matching = append(matching, b)
+		} else {
+			rest = append(rest, b)
+		}
+	}
+	return matching, rest
 }

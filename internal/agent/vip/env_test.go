@@ -11,7 +11,6 @@ import (
 
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
-	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // Addresses stay with their owner until this host can bind them soon, unless the owner has
@@ -144,13 +143,4 @@ func TestHandoversBeginInTheirOrder(t *testing.T) {
 		}
 		time.Sleep(handoverStall)
 	})
-}
-
-func TestListTime(t *testing.T) {
-	f := newFakeVIP(nil)
-	assert.Zero(t, f.vip.segment.listTime(), "before Consul has answered")
-	for keys, want := range map[int]time.Duration{999: 0, 2000: 600 * time.Millisecond, 100_000: 1500 * time.Millisecond} {
-		f.keys = &kv.State{Count: keys}
-		assert.Equal(t, want, f.vip.segment.listTime(), "%d keys", keys)
-	}
 }
