@@ -47,7 +47,7 @@ func (b *Binder) Address(ifindex int, prefix netip.Prefix, now func() time.Durat
 }
 
 // An Address is a virtual IP on one interface of this host, bound or not. It passes from a takeover or a bid to the owner, to a keeper
-// and back. One goroutine at a time may use it, but any goroutine may call Expiry, Remaining and InKernel.
+// and back. One goroutine at a time may use it, but any goroutine may call Now, Expiry and InKernel.
 type Address struct {
 	kernel  Kernel
 	ifindex int
@@ -173,11 +173,11 @@ func (a *Address) Unbind() error {
 // [Address.InKernel].
 func (a *Address) Bound() bool { return a.bound != nil }
 
+// Now reads the clock of the address.
+func (a *Address) Now() time.Duration { return a.now() }
+
 // Expiry returns when the address's lifetime ends, or 0 if the address is not bound.
 func (a *Address) Expiry() time.Duration { return time.Duration(a.expiry.Load()) }
-
-// Remaining returns how long the address's lifetime still runs. The result is not positive if the address has expired or is unbound.
-func (a *Address) Remaining() time.Duration { return a.Expiry() - a.now() }
 
 // InKernel reports whether the address's lifetime still runs. After a suspend the kernel may have the address for
 // longer, although other hosts have found it free.

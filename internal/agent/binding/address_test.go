@@ -113,7 +113,7 @@ func TestAnAdoptedLeftoverIsExtendedOnlyWithinItsLifetime(t *testing.T) {
 		f := newFakeHost()
 		a := f.address()
 		a.Adopt(NewLeftover(f, 3*s))
-		assert.Equal(t, 3*s, a.Remaining())
+		assert.Equal(t, 3*s, a.Expiry())
 		f.pause(pause)
 		assert.Equal(t, extended, a.Put(KeepPermit(7*s)).Extended(), "after %s", pause)
 		assert.Equal(t, !extended, f.unbound, "after %s", pause)

@@ -47,10 +47,10 @@ func refreshLifetime(deadMan, sessionTTL, endsIn time.Duration) time.Duration {
 	return deadMan + max(min(endsIn, quietLasts, sessionTTL-lease.Margin-deadMan), 0).Truncate(RefreshInterval)
 }
 
-// SkipsRefresh reports whether the periodic refresh that is due is left out for the quiet period. A refresh is left out only if as
-// much lifetime remains after untilNext as would without a quiet period. So an owner near its hold deadline skips nothing.
-func (a *Address) SkipsRefresh(deadMan, untilNext time.Duration) bool {
-	now := a.now()
+// SkipsRefresh reports whether the periodic refresh that is due at the time now is left out for the quiet period. A refresh is left
+// out only if as much lifetime remains after untilNext as would without a quiet period. So an owner near its hold deadline skips
+// nothing.
+func (a *Address) SkipsRefresh(deadMan, now, untilNext time.Duration) bool {
 	return skipsRefresh(deadMan, a.Expiry()-now-untilNext, a.quiet.endsIn(now))
 }
 
