@@ -3,20 +3,23 @@ package fitness
 import "time"
 
 const (
-	// calmTime is how long a service must pass on the owner to show that it bears the address's load.
+	// calmTime is how long the service's checks must pass on the owner to show that the service bears the address's load.
 	calmTime = time.Minute
-	// roundTime is how long an address that circles may be away from a host. That is enough for ten other hosts.
+	// roundTime is how long an address may be away from this host and still count as going round the hosts for its load. The time
+	// is enough for ten other hosts.
 	roundTime = 10 * calmTime
 )
 
-// ownLoad tells a warning that the address's own load causes from one that means a dead service. The first kind follows the
-// address from host to host, so handing the address on would never end. A host is therefore busy, and keeps the address, if it
-// gave the address up for an early warning, got it back for another host's warning, and has an early warning again. A warning is
-// early if it begins before the service has passed for calmTime with the address. A later one has another cause, such as a restart.
+// ownLoad tells a warning that the address's own load causes from a warning that means a dead service. A warning from the load
+// follows the address from host to host, so handing the address on would never end. A host is therefore busy, and keeps the address,
+// if it gave the address up for an early warning, got it back for another host's warning, and has an early warning again.
+//
+// A warning is early if it begins before the checks have passed for calmTime with the address. A later warning has another cause,
+// such as a restart.
 type ownLoad struct {
 	leftAt   time.Time // when this host gave the address up for an early warning; zero if it left for another reason
 	sentBack bool      // the address has returned for another host's warning, and the service has not been calm since
-	warns    bool
+	warns    bool      // the latest result of the checks has a warning
 	early    bool      // the latest warning of this ownership is early
 	passing  time.Time // since when the service has had the address and no warning
 }
@@ -31,7 +34,7 @@ func (l *ownLoad) arrived(forWarning bool, now time.Time) {
 	l.passing = now
 }
 
-// inherited notes that the previous process was busy, so that a restart starts no new round.
+// inherited notes that the previous process was busy, so that a restart does not send the address round the hosts again.
 func (l *ownLoad) inherited(now time.Time) { l.sentBack, l.passing = true, now }
 
 // left notes that this host has given the address up, and whether a warning was the reason.
@@ -43,7 +46,7 @@ func (l *ownLoad) left(forWarning bool, now time.Time) {
 	}
 }
 
-// checked notes the latest result of the checks.
+// checked notes whether the latest result of the checks has a warning.
 func (l *ownLoad) checked(warns bool, now time.Time) {
 	switch {
 	case warns && !l.warns:

@@ -20,7 +20,7 @@ var (
 	errReconfigured = cause.Reload.Errorf("its process was restarted, and the next one could not adopt it")
 )
 
-// successorTime is how long a leftover waits for another member to acquire its free lock.
+// successorTime is how long a leftover stays bound while it waits for another member to acquire its free lock.
 const successorTime = time.Second
 
 // A Leftover is an address that the previous process has left in the kernel.
@@ -34,27 +34,28 @@ type Leftover struct {
 // PreviousProcess is what the agent's previous process on this host has left behind.
 type PreviousProcess struct {
 	Inheritance func() (*lease.Inheritance, <-chan struct{})
-	Planned     func(netip.Addr) bool // it exited for a planned restart as the owner, after its hooks had finished
+	Planned     func(netip.Addr) bool // the process owned the address at a planned restart, and its hooks had finished
 	Now         func() time.Duration  // the clock of the leftover's lifetime, and of all holds
 	Leftover    *Leftover             // nil unless the address is bound with the configured interface and prefix
-	Moved       bool                  // the kernel had it with another interface or prefix
+	Moved       bool                  // the kernel had the address with another interface or prefix
 }
 
 // adopter is the role of a new process until Consul or the saved state shows whether it may adopt the previous process's address.
-// Meanwhile it renews nothing, so the lifetime runs out as after a crash. It belongs to the goroutine of Run.
+// Meanwhile it renews nothing, so the lifetime runs out as after a crash. It belongs to the goroutine of [VIP.Run].
 //
-// The process tries to adopt the session for 3 s, and otherwise destroys it as soon as it can. It then unbinds an address
-// when another member has the lock, so that the successor is probing already. It also unbinds at any claim, when the lock
-// has been free for a second, and before it contends for that lock itself.
+// The process tries for 3 s to adopt the previous session, and otherwise destroys the session as soon as it can. Without the
+// session, the adopter unbinds the address when another member has the lock, so that the successor is probing already. It also
+// unbinds at any claim, when the lock has been free for a second, and before this process contends for the lock itself.
 type adopter struct {
 	owner
 	PreviousProcess
-	leaveBy  time.Duration // when it stops waiting for a successor
+	leaveBy  time.Duration // when the adopter stops waiting for a successor, and unbinds the address
 	kept     bool          // a keeper has adopted the address
 	finished bool          // the previous process's hold was adopted, or has ended
 }
 
-// run returns when the VIP may contend for its lock.
+// run leaves the previous process's address bound until it can be adopted or has to go. After run, the VIP may contend for its
+// lock.
 func (a *adopter) run(ctx context.Context) {
 	if a.Leftover != nil {
 		a.listener = a.vip.segment.listen()
@@ -66,8 +67,8 @@ func (a *adopter) run(ctx context.Context) {
 	}
 }
 
-// review ends the role once the address can be adopted. Otherwise the address stays bound until another member has the lock. That
-// member is then probing already, which keeps the gap short.
+// review ends the role once the address can be adopted. If it cannot be adopted, the address stays bound until another member has
+// the lock. The new holder is probing by the time of the unbind, which keeps the gap short.
 func (a *adopter) review(outageMode) (outcome, <-chan struct{}) {
 	v := a.vip
 	inheritance, known := a.Inheritance()
@@ -89,7 +90,8 @@ func (a *adopter) review(outageMode) (outcome, <-chan struct{}) {
 	return outcome{}, changed
 }
 
-// keep starts a keeper if the saved keys would have allowed the previous process to keep the address, and reports whether it has.
+// keep is for a start without Consul. It starts a keeper if the saved keys would have allowed the previous process to keep the
+// address, and reports whether it has started one.
 func (a *adopter) keep() bool {
 	v := a.vip
 	v.election.mayBind <- struct{}{}
@@ -110,8 +112,8 @@ func (a *adopter) keep() bool {
 	return a.kept
 }
 
-// successorWait reports whether the keys show that node has lost a lock, and if so how long to wait for the next holder.
-// node is empty if it is not known.
+// successorWait reports whether the keys show that node has lost the lock with this name, and if so how long to wait for the next
+// holder. node is empty if this agent does not know its node name yet.
 func successorWait(keys *kv.State, name, node string) (wait time.Duration, lost bool) {
 	if keys == nil || !keys.LockKnown(name) {
 		return 0, false
@@ -128,23 +130,24 @@ func successorWait(keys *kv.State, name, node string) (wait time.Duration, lost 
 
 func (a *adopter) refresh(context.Context, outageMode) outcome { return outcome{} }
 
-// onClaim gives up the address. The claim is probably the successor's, so it counts as no conflict.
+// onClaim gives up the address. The claim is probably the successor's, so it does not count as a conflict.
 func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome {
 	return a.notAdopted(false)
 }
 
-// onHold handles a lock that was adopted from the previous process. The hold continues only if that process had finished its
-// takeover, with a matching configuration. Otherwise it ends without a bind: a delayed write of that process could still mark the
-// address as released.
+// onHold handles a lock that was adopted from the previous process. The hold continues only if the previous process had finished
+// its takeover, with a matching configuration. Otherwise the hold ends without a bind, because a delayed write of the previous
+// process could still mark the address as released.
 //
-// The receiver is nil if the address's first VIP was replaced before Consul answered. That VIP has unbound the leftover.
+// The receiver is nil if a reload has replaced the address's first VIP before Consul answered. The first VIP has unbound the
+// leftover.
 func (a *adopter) onHold(ctx context.Context, s *succession, continued bool) outcome {
 	if a == nil || (a.kept && !continued) {
 		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
 	}
 	cfg := a.vip.Config()
 	switch {
-	case a.kept: // the hold takes the address from the keeper, as after any outage
+	case a.kept: // the takeover gets the address from the keeper, as after any outage
 	case continued && a.adopt(binding.AdoptionPermit(ctx, s.lock, cfg.DeadMan)):
 		s.adopted = true
 	default:
@@ -156,7 +159,7 @@ func (a *adopter) onHold(ctx context.Context, s *succession, continued bool) out
 	return outcome{}
 }
 
-// adopt extends the leftover's lifetime, and reports whether that has succeeded. It never binds an expired address again.
+// adopt extends the leftover's lifetime, and reports whether the extension has succeeded. It never binds an expired address again.
 func (a *adopter) adopt(p binding.Permit) bool {
 	if a.finished {
 		return false
@@ -172,11 +175,12 @@ func (a *adopter) adopt(p binding.Permit) bool {
 	return true
 }
 
-// notAdopted is the outcome for an address that the previous process served, and that this one cannot go on serving. This process
-// then runs the hooks in place of that one: released if the configuration has changed, and otherwise lost, as after a crash.
+// notAdopted returns the outcome for an address that the previous process served, and that this process cannot go on serving. This
+// process runs the final hooks in place of the previous process: released if the configuration has changed, and otherwise lost, as
+// after a crash.
 //
-// It learns of such an address from the kernel or from the old session. If both have expired before it starts, the lost hooks may
-// not run. For a pool's address, they run only once this process has read the services, and so knows of the address.
+// This process learns of the address from the kernel or from the old session. If both have expired before the start, the lost hooks
+// may not run. For a pool's address, the hooks run only once this process has read the services, and so knows of the address.
 func (a *adopter) notAdopted(reconfigured bool) outcome {
 	if reconfigured || a.Moved {
 		return outcome{how: leftToOther, err: errReconfigured}
@@ -184,7 +188,7 @@ func (a *adopter) notAdopted(reconfigured bool) outcome {
 	return outcome{how: adoptionFailed, err: ErrNotAdopted}
 }
 
-// end unbinds the leftover and runs the hooks for its loss, unless it was adopted or has ended already.
+// end unbinds the leftover and runs the hooks for its loss. It does nothing if the leftover was adopted, or was ended before.
 func (a *adopter) end(o outcome) {
 	v := a.vip
 	if a.finished {
@@ -193,7 +197,7 @@ func (a *adopter) end(o outcome) {
 	a.finished = true
 	defer v.become(possession{presence: absent, binding: a.binding}) // the elector must not bid before the unbind
 	if err := a.binding.Unbind(); err != nil {
-		v.events.logUnbind(err, nil, nil) // still safe: no other host binds while this kernel answers
+		v.events.logUnbind(err, nil, nil) // a failed unbind is safe, because no other host binds while this kernel answers
 	} else if a.Leftover != nil {
 		v.log.Warn("removed an address left by a previous process")
 	}

@@ -90,8 +90,8 @@ func (v *VIP) serve(ctx context.Context, lock lockView) outcome {
 	return v.serveBound(ctx, s)
 }
 
-// serveBound runs one hold. It returns after the unbind, and only then is the lock released. In a handover the lock
-// is transferred first, and the released frame follows the unbind.
+// serveBound takes the address over, serves it, and returns after the unbind. In a handover the lock is transferred first, and the
+// released frame follows the unbind. If an outage ends the hold, the address may stay bound and pass to a keeper.
 func (v *VIP) serveBound(ctx context.Context, s *succession) outcome {
 	v.succession.Store(s)
 	defer v.succession.Store(nil)
@@ -113,8 +113,8 @@ func (v *VIP) serveBound(ctx context.Context, s *succession) outcome {
 	return a.release(ctx, o)
 }
 
-// serveUnbound is serveBound for bind = false: hooks attach the address, for example through a cloud API. No kernel
-// should have it, so there is no proof. The record says so, for a later owner that binds it.
+// serveUnbound serves an address with bind = false, which hooks attach, for example through a cloud API. No kernel should have the
+// address, so there is no proof. The lock's record says that the address was not bound, for a later owner that binds it.
 func (v *VIP) serveUnbound(ctx context.Context, s *succession) outcome {
 	v.succession.Store(s)
 	defer v.succession.Store(nil)
@@ -136,7 +136,8 @@ func (v *VIP) serveUnbound(ctx context.Context, s *succession) outcome {
 	return o
 }
 
-// endedInOutage reports whether Consul may have been down when a hold ended. That can keep the process from exiting.
+// endedInOutage reports whether Consul may have been down when a hold ended. An outage can keep the process from exiting: see
+// [VIP.exit].
 func (v *VIP) endedInOutage(lock lockView, served outcome, end lease.End) bool {
 	// If this host has ended the hold itself, Release has tried to release the lock until it succeeded or the session ended.
 	if end.Kind == lease.SteppedDown {
@@ -147,7 +148,8 @@ func (v *VIP) endedInOutage(lock lockView, served outcome, end lease.End) bool {
 	return end.Outage || missedOutage
 }
 
-// exit returns the error that ends the process after a hold, or nil to return to standby. served is the hold's outcome.
+// exit returns the error that ends the process after a hold, or nil to return to standby. end is how the hold has ended for package
+// lease, and served is how the serving has ended.
 func (v *VIP) exit(end lease.End, served outcome) error {
 	err := v.exitBecause(end, served)
 	if err != nil {
@@ -176,7 +178,7 @@ func (v *VIP) exitBecause(end lease.End, served outcome) error {
 	return nil
 }
 
-// exitOnLoss returns reason unless on_loss keeps the process.
+// exitOnLoss returns reason, which ends the process, unless on_loss is "contend".
 func (v *VIP) exitOnLoss(reason error) error {
 	if v.Config().OnLoss == config.LossContend {
 		return nil
@@ -190,10 +192,11 @@ func (v *VIP) standBy(end lease.End, served outcome) {
 		v.fitness.Left(end.Reason)
 		v.state.enter(stateStandby, end.Reason.Error())
 	}
-	v.Update() // publish the fitness again: a silent link makes a standby unfit sooner than an owner
+	v.Update() // publish the fitness again, because a silent link makes a standby unfit sooner than an owner
 }
 
-// endKeeper ends and joins the keeper, if there is one. After errResumed it returns the binding, if the address is still bound.
+// endKeeper ends and joins the keeper, if there is one. With the reason errResumed the keeper does not unbind, and endKeeper
+// returns the binding if the address is still bound.
 func (v *VIP) endKeeper(reason error) *binding.Address {
 	k := v.keeper
 	if k == nil {
@@ -208,24 +211,25 @@ func (v *VIP) endKeeper(reason error) *binding.Address {
 	return k.binding
 }
 
-// outcome is how a step ended. The zero outcome means that it continues.
+// outcome says why a takeover or a role has ended, or that one of its steps has failed. The zero outcome means that the work
+// continues.
 type outcome struct {
 	how       how
-	err       error         // nil if the step continues or the hold has ended
+	err       error         // the reason; nil if the work continues, or if lease.End has the reason
 	contested *kv.Contested // the stranger, for the lock's record
 	unclean   bool          // this host may still answer for the address
 
 	successorSilent bool // the lock was transferred to a host that does not answer
 }
 
-// how says how a step in the life of a VIP ended.
+// how is the kind of an [outcome]. It decides which hooks run, and whether the process exits.
 type how int
 
 const (
-	running        how = iota // it has not ended
+	running        how = iota // nothing has ended
 	holdEnded                 // the hold has ended; lease.End says why
 	linkDown                  // the link is down
-	unable                    // no frame can be sent although the link is up, or it takes no IPv6 address
+	unable                    // no frame can be sent although the link is up, or the interface takes no IPv6 address
 	foreign                   // another program of this host has bound the address
 	conflict                  // a stranger has the address, and on_conflict ends the process
 	contested                 // a stranger has the address, and the process continues
@@ -233,7 +237,7 @@ const (
 	failed                    // the kernel or the wire refused something
 	kept                      // the hold has ended, and a keeper serves the address
 	adopted                   // the previous process's address passes to a keeper, or its lock was adopted
-	adoptionFailed            // that address is still configured, but could not be adopted; the lost hooks run
+	adoptionFailed            // the previous process's address is still configured, but could not be adopted; the lost hooks run
 	cannotKeep                // the address cannot be served without Consul
 	gaveWay                   // another member has the lock, and waits for the released frame
 	leftToOther               // a planned release without a transfer of the lock; the released hooks run
@@ -241,7 +245,7 @@ const (
 	mayBeBack                 // a previous owner that seemed dead was heard again, or the evidence has expired
 )
 
-// done reports whether the step has ended.
+// done reports whether the outcome ends the takeover or the role.
 func (o outcome) done() bool { return o.how != running }
 
 // result converts the outcome for package lease.
@@ -249,7 +253,8 @@ func (o outcome) result() lease.Result {
 	return lease.Result{Reason: o.err, Unclean: o.unclean, Contested: o.contested, SuccessorSilent: o.successorSilent}
 }
 
-// conflictFields returns the time from the claim to the unbind as a log field.
+// conflictFields returns the time from a stranger's claim to the unbind as a log field. It returns nil if no claim has caused the
+// outcome.
 func (o outcome) conflictFields(unbound time.Time) []any {
 	e, ok := errors.AsType[*ConflictError](o.err)
 	if !ok || e.Received.IsZero() {
@@ -312,10 +317,10 @@ var ErrConflict = cause.Conflict.Errorf("address conflict")
 // ConflictError is an ErrConflict with its details.
 type ConflictError struct {
 	Addr netip.Addr
-	MAC  net.HardwareAddr // of the other station
+	MAC  net.HardwareAddr // the MAC of the station that claims the address
 	// Received is when the kernel received the claim, or zero if the station answered a probe.
 	Received time.Time
-	// Quit says that the process is configured to end as if it were stopped.
+	// Quit says that on_conflict is "quit", so the process ends as if it were stopped.
 	Quit bool
 }
 

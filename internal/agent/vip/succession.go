@@ -13,18 +13,19 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// hold is one period in which this process holds the lock, with what the record said when it began.
+// succession is how this host has come to hold the lock: what the record said of the previous owners, and whether the lock was
+// stolen, resumed or adopted. Each hold has one.
 type succession struct {
 	lock     lockView
 	previous kv.Record
-	owner    kv.Owner      // as previous describes it
+	owner    kv.Owner      // the previous owner's host, as the record in previous describes it
 	before   []kv.Before   // the hosts whose kernels may still have the address
-	vacant   bool          // no member has had it for a while, so any machine may have taken it
-	stranger *kv.Contested // a machine that had the address in the last minutes; may be nil
+	vacant   bool          // no member has had the address for a while, so any machine may have taken it
+	stranger *kv.Contested // a stranger that had the address in the last minutes, or nil
 	victim   *victim       // nil unless the lock was stolen
 	commit   time.Duration // how long the write that acquired the lock took
-	resumed  bool          // the address was kept, and is still bound
-	adopted  bool          // the previous process has served the address, and this one goes on
+	resumed  bool          // a keeper on this host has served the address, which is still bound
+	adopted  bool          // the previous process has served the address, and this process goes on serving it
 }
 
 // newSuccession describes a lock that was just acquired. dead is the host check's latest verdict on the previous owner, or nil.
@@ -54,17 +55,18 @@ func (s *succession) fields() (fields []any) {
 	return fields
 }
 
-// handedOver reports whether the previous owner has transferred the lock and serves until it sends released.
+// handedOver reports whether the previous owner has transferred the lock, and still serves until it sends the released frame.
 func (s *succession) handedOver() bool {
 	return s.previous.State == kv.RecordHandover && s.previous.At == nil && len(s.before) > 0
 }
 
-// awaitsReleased reports whether the owner that hands over is among those that may have the address.
+// awaitsReleased reports whether before includes a previous owner that hands the address over, and so will send a released frame.
 func (s *succession) awaitsReleased(before []kv.Before) bool {
 	return s.handedOver() && slices.ContainsFunc(before, func(b kv.Before) bool { return b.Node == s.previous.From })
 }
 
-// ttlBegan returns when the previous owners' TTLs began: at the release of the lock, or else when this host acquired it.
+// ttlBegan returns the time from which the previous owners' TTLs count. This is the release of the lock if the record dates it, and
+// otherwise the time at which this host acquired the lock.
 func (s *succession) ttlBegan(acquired time.Time) time.Time {
 	if at := s.previous.At; s.previous.State == kv.RecordReleased && at != nil && at.Before(acquired) {
 		return *at
@@ -72,7 +74,8 @@ func (s *succession) ttlBegan(acquired time.Time) time.Time {
 	return acquired
 }
 
-// strangerMAC returns the MAC of the known stranger, unless it is a previous owner's.
+// strangerMAC returns the MAC of the stranger that the record names. It returns nil if there is no stranger, or if the MAC belongs
+// to one of the previous owners in before.
 func (s *succession) strangerMAC(before []kv.Before) net.HardwareAddr {
 	if s.stranger == nil {
 		return nil
@@ -97,7 +100,8 @@ func (s *succession) previousNode() string {
 	return s.previous.Node
 }
 
-// stillContested is the outcome when a known stranger claims the address again, or keeps answering probes.
+// stillContested returns the outcome when a known stranger claims the address again, or keeps answering probes. The outcome ends
+// the hold but not the process, and counts one more try for the lock's record.
 func (s *succession) stillContested(claim announcer.Claim) outcome {
 	tries := 1
 	if s.stranger != nil {
@@ -115,21 +119,21 @@ type victim struct {
 	node string
 	host announcer.Host
 	dead hostwatch.Dead
-	// sure says that a miss of the host check can replace the proof: the record describes the host, and there is no
+	// missSuffices says that a miss of the host check can replace the proof, because the record describes the host, and there is no
 	// other previous owner. The miss must be recent at the bind, so it does not matter when the steal was committed.
-	sure bool
+	missSuffices bool
 }
 
-// victimOf returns the victim of a stolen lock.
+// victimOf returns the victim of a stolen lock. d is the host check's latest verdict, or nil.
 func victimOf(held *lease.Acquisition, owner kv.Owner, d *hostwatch.Dead) *victim {
 	n := &victim{node: held.TookFrom, host: peer.Station(owner)}
 	if d != nil && d.Session == held.Previous.Session {
-		n.dead, n.sure = *d, len(held.Before) == 1 && len(n.host.MACs) > 0
+		n.dead, n.missSuffices = *d, len(held.Before) == 1 && len(n.host.MACs) > 0
 	}
 	return n
 }
 
-// silence returns the verdict of the host check.
+// silence returns the host check's verdict on the victim, as evidence that the bind checks again.
 func (n *victim) silence() silence {
 	return silence{hosts: []announcer.Host{n.host}, since: n.dead.Since, verdict: &n.dead}
 }
@@ -146,13 +150,13 @@ type takeoverFacts struct {
 	capped    bool        // max_arp_rate is set
 }
 
-// releaseKind is how the owner that transferred the lock has released the address.
+// releaseKind says whether and when the owner that transferred the lock has released the address.
 type releaseKind int
 
 const (
-	notReleased     releaseKind = iota // or there is no such owner
-	releasedOnReady                    // in answer to ready
-	releasedEarly                      // before ready, so nobody has announced the address since
+	notReleased     releaseKind = iota // no released frame has arrived, or the lock was not transferred
+	releasedOnReady                    // the owner has released the address in answer to this host's ready frame
+	releasedEarly                      // the owner has released the address before ready, so nobody has announced it since
 )
 
 // decision says who may have the address, and how a takeover rules them out.
@@ -160,7 +164,7 @@ type decision struct {
 	owners  []kv.Before // the previous owners that must be ruled out
 	probed  []kv.Before // owners, plus an unknown host if the address was vacant, so that probes are broadcast
 	silent  []kv.Before // previous owners that need not be ruled out, but may return
-	keepers []kv.Before // those of the owners that were silent already for the last owner
+	keepers []kv.Before // earlier owners that were already silent at the last takeover, and may still serve without the lock
 	needs   need
 }
 
@@ -169,11 +173,12 @@ type need int
 
 const (
 	needNothing need = iota
-	needMiss         // a recent miss of the host check and no sign of the keepers, or else a proof
-	needProof        // on the wire
+	needMiss         // a recent miss of the host check and no sign of the keepers; if either is lacking, a proof
+	needProof        // a proof of release on the wire
 )
 
-// decide returns what the takeover has to do after a kind of release. It reads only its arguments.
+// decide returns who may still have the address, and what evidence the takeover needs before it binds. r says whether the owner
+// that hands over has released the address. decide reads only its arguments.
 func decide(f takeoverFacts, r releaseKind) (d decision) {
 	d.owners, d.silent = f.before, f.previous.Silent
 	switch {
@@ -183,7 +188,7 @@ func decide(f takeoverFacts, r releaseKind) (d decision) {
 	case r == releasedOnReady:
 		d.owners = f.others()
 	case !f.askedAll && slices.ContainsFunc(f.previous.Silent, f.mayStillKeep):
-		// An earlier keeper was silent, but may be back. If the last owner has yielded to it in an outage, the record does not say so.
+		// An earlier keeper was silent, but may be back. The record would not show that the last owner has yielded to it in an outage.
 		d.keepers, d.silent = split(f.previous.Silent, f.mayStillKeep)
 		d.owners = slices.Concat(f.before, d.keepers)
 	case f.vacant, f.contested:
@@ -199,7 +204,7 @@ func decide(f takeoverFacts, r releaseKind) (d decision) {
 	switch {
 	case len(d.probed) == 0 && !f.contested:
 		d.needs = needNothing
-	case f.stolen && (len(d.keepers) == 0 || f.capped): // under the cap, a proof takes many seconds for each address
+	case f.stolen && (len(d.keepers) == 0 || f.capped): // under max_arp_rate, a proof takes many seconds for each address
 		d.needs = needMiss
 	default:
 		d.needs = needProof
@@ -207,8 +212,8 @@ func decide(f takeoverFacts, r releaseKind) (d decision) {
 	return d
 }
 
-// otherSilent returns the record's silent owners, without this host in a handover. An owner on another segment hears no previous
-// owner. So when it hands the address back, its record lists this host as silent.
+// otherSilent returns the record's silent owners, but leaves out this host in a handover. An owner on another segment hears no
+// previous owner, so when it hands the address back, its record wrongly lists this host as silent.
 func (f takeoverFacts) otherSilent() []kv.Before {
 	if f.previous.State != kv.RecordHandover {
 		return f.previous.Silent
@@ -225,8 +230,9 @@ func (f takeoverFacts) mayStillKeep(b kv.Before) bool {
 	return isKeeper(b) && !slices.Contains(f.departed, b)
 }
 
-// departed returns the silent owners that have no member key any more. The members delete that key after ten minutes in which
-// they have not heard the host. Without this rule, a scrapped host would delay every failover for ever.
+// departed returns the silent owners that have no member key any more, so that a takeover need not rule them out. The members
+// delete a host's key after ten minutes in which they have not heard the host. Without this rule, a scrapped host would delay every
+// failover for ever.
 func departed(silent []kv.Before, keys *kv.State, mode config.Takeover) []kv.Before {
 	if keys == nil || keys.Filtered || mode == config.TakeoverStrict {
 		return nil

@@ -33,7 +33,7 @@ var (
 func takenFromH2(f *fakeVIP) succession {
 	t := crashed
 	t.victim = &victim{
-		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, sure: true,
+		node: "h2", host: announcer.Host{MACs: []net.HardwareAddr{victimMAC}}, missSuffices: true,
 		dead: hostwatch.Dead{Session: "s2", Since: time.Now().Add(-time.Second), Found: time.Now(), Silent: new(latest.Latest[hostwatch.Miss])},
 	}
 	missesNow(t.victim)
@@ -56,7 +56,7 @@ func TestTakenFromADeadHost(t *testing.T) {
 		calls  []string
 	}{
 		"certainly dead":       {func(*fakeVIP, *victim) {}, nil},
-		"not sure":             {func(_ *fakeVIP, v *victim) { v.sure = false }, []string{proof}},
+		"not sure":             {func(_ *fakeVIP, v *victim) { v.missSuffices = false }, []string{proof}},
 		"heard meanwhile":      {func(f *fakeVIP, _ *victim) { f.HeardAt = time.Now() }, []string{proof}},
 		"heard, then bound":    {func(f *fakeVIP, _ *victim) { f.onConfirm = func() { f.HeardAt = time.Now() } }, []string{"confirm", proof}},
 		"refused, then missed": {func(f *fakeVIP, _ *victim) { f.RefusedAt = time.Now().Add(-1) }, nil},
@@ -173,18 +173,18 @@ func TestWhomALockWasTakenFrom(t *testing.T) {
 		assert.Equal(t, "s2", f.contender.last().Dead)
 		held := &lease.Acquisition{Previous: kv.Record{State: kv.RecordHeld, Node: "h2", Session: "s2"}, TookFrom: "h2", Answered: true, Before: crashed.before}
 		stolen := func() *victim { return victimOf(held, fixture.OwnerHost, f.vip.lastDead.Load()) }
-		assert.True(t, stolen().sure)
-		assert.False(t, victimOf(held, kv.Owner{}, f.vip.dead.Load()).sure, "a successor has not described its host")
+		assert.True(t, stolen().missSuffices)
+		assert.False(t, victimOf(held, kv.Owner{}, f.vip.dead.Load()).missSuffices, "a successor has not described its host")
 		held.Before = []kv.Before{h2, h3}
-		assert.False(t, stolen().sure, "somebody else was before")
+		assert.False(t, stolen().missSuffices, "somebody else was before")
 		held.Before, held.Answered = crashed.before, false
-		assert.True(t, stolen().sure, "the steal was confirmed late")
+		assert.True(t, stolen().missSuffices, "the steal was confirmed late")
 		held.Answered, held.Previous.Session = true, "s3"
-		assert.False(t, stolen().sure, "the host of another session is dead")
+		assert.False(t, stolen().missSuffices, "the host of another session is dead")
 		f.vip.SetDead(nil)
 		assert.Empty(t, f.contender.last().Dead)
 		held.Previous.Session = "s2"
-		assert.True(t, stolen().sure, "the keys have shown the steal before the hold began")
+		assert.True(t, stolen().missSuffices, "the keys have shown the steal before the hold began")
 	})
 }
 

@@ -51,8 +51,8 @@ const (
 	longWait = time.Second
 	// waitInterval is how often the waits are checked while there are any.
 	waitInterval = 250 * time.Millisecond
-	// intervalPerAddress lengthens that interval for thousands of addresses. A check visits them all, and they wait
-	// when the CPU is scarce, as in a cold start.
+	// intervalPerAddress lengthens the time between two checks of the waits if there are thousands of addresses. A check visits
+	// all addresses, and they wait just when the CPU is scarce, as in a cold start.
 	intervalPerAddress = 400 * time.Microsecond
 )
 
@@ -60,7 +60,7 @@ const (
 type Waits struct {
 	timer     *time.Timer
 	armed     atomic.Bool
-	addresses atomic.Int64 // at the latest check
+	addresses atomic.Int64 // how many addresses the latest check has visited
 }
 
 func newWaits() *Waits {
@@ -80,7 +80,7 @@ func (w *Waits) Invalidate() {
 func (w *Waits) Due() <-chan time.Time { return w.timer.C }
 
 // Check logs and publishes the long waits. connected says that this process has a session, and that Consul answers.
-// Only the loop calls it.
+// Only the agent's main loop calls it.
 func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 	w.armed.Store(false)
 	var addresses int64
@@ -101,7 +101,7 @@ func (w *Waits) Check(vips iter.Seq[*VIP], connected bool) {
 	w.addresses.Store(addresses)
 }
 
-// proofWait converts the wait of a proof against these previous owners.
+// proofWait returns the wait that the operator sees while a proof against these previous owners waits for w.
 func proofWait(w announcer.ProofWait, before []kv.Before) wait {
 	switch {
 	case w == announcer.WaitsForWitness:
@@ -120,11 +120,12 @@ func proofWait(w announcer.ProofWait, before []kv.Before) wait {
 type standbyView struct {
 	node                            string
 	dead                            string // the session of an owner whose host does not answer
-	leftAlone                       string // why this host does not acquire the free lock: a keeper will, or there was a conflict
+	leftAlone                       string // why this host does not acquire the free lock, such as a keeper's return or a conflict
 	connected, backsOff, ineligible bool
 }
 
-// waitsFor returns why a lock has no owner that serves, as far as a standby knows. Another holder reports its own waits.
+// waitsFor returns why the lock with this name has no owner that serves, as far as a standby knows. If another host holds the lock,
+// the result is mostly empty, because the holder reports its own waits.
 func (s standbyView) waitsFor(keys *kv.State, name string) wait {
 	if keys == nil {
 		return waitConsul
@@ -152,15 +153,15 @@ func (s standbyView) waitsFor(keys *kv.State, name string) wait {
 	return waitFreeLock
 }
 
-// waiting is the wait of one address.
+// waiting tracks what one address waits for, and since when.
 type waiting struct {
 	all   *Waits
-	step  atomic.Value              // the wait of the lock's holder
-	shown atomic.Pointer[shownWait] // nil unless the wait is long; set by the loop
+	step  atomic.Value              // what this host waits for as the lock's holder
+	shown atomic.Pointer[shownWait] // nil unless the wait is long; set by the agent's main loop
 
-	// Owned by the loop.
-	since  time.Time // zero if the address does not wait
-	last   wait      // at the latest check
+	// Owned by the agent's main loop.
+	since  time.Time // when the wait began; zero if the address does not wait
+	last   wait      // the reason that the latest check has found
 	logged []wait    // the reasons that were logged during this wait
 }
 
@@ -177,7 +178,7 @@ func (w *waiting) begin(reason wait) {
 	}
 }
 
-// end ends the holder's wait, unless another one has replaced it.
+// end notes that the holder does not wait for this reason any more. If the holder waits for another reason by now, nothing changes.
 func (w *waiting) end(reason wait) { w.step.CompareAndSwap(reason, wait("")) }
 
 func (w *waiting) holder() wait {
@@ -187,7 +188,7 @@ func (w *waiting) holder() wait {
 
 // note records what [Waits.Check] has found. first reports that the wait is long, and that this reason was not logged yet.
 func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
-	brief := reason != w.last && len(w.logged) > 0 // a long wait has a new reason, which may be brief: show it at the next check
+	brief := reason != w.last && len(w.logged) > 0 // the new reason of a long wait may be brief, so it is shown only at the next check
 	w.last = reason
 	switch {
 	case reason == "":
@@ -195,7 +196,7 @@ func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first 
 		w.shown.Store(nil)
 		return 0, false
 	case w.since.IsZero():
-		w.since = now.Add(-waitInterval) // when the check was scheduled
+		w.since = now.Add(-waitInterval) // the wait began about when this check was scheduled
 	}
 	lasted = now.Sub(w.since)
 	if lasted < longWait || brief {
@@ -212,18 +213,18 @@ func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first 
 // strangerWatch finds the MAC of a stranger whose answers block a takeover. The takeover reports a conflict only after a whole
 // TTL, and an operator should learn the MAC sooner. The result is only for display.
 type strangerWatch struct {
-	answers link.Listener        // nil until the takeover has waited long for a release; owned by the loop
-	found   latest.Latest[error] // set by the loop
+	answers link.Listener        // nil until the takeover has waited long for a release; owned by the agent's main loop
+	found   latest.Latest[error] // set by the agent's main loop
 }
 
-// err names the stranger, or is nil. Any goroutine may call it.
+// err returns an error that names the stranger, or nil if none was found. Any goroutine may call it.
 func (w *strangerWatch) err() error {
 	err, _ := w.found.Get()
 	return err
 }
 
-// follow starts or stops listening, depending on what the address waits for, and reports whether err has changed. Only the loop
-// calls it.
+// follow listens for a stranger's answers while a takeover has waited long for a release, and stops listening afterwards. It
+// reports whether the result of [strangerWatch.err] has changed. Only the agent's main loop calls it.
 func (w *strangerWatch) follow(v *VIP, reason wait, long bool) (changed bool) {
 	switch s := v.succession.Load(); {
 	case s == nil || reason == "" || v.Owning():
@@ -243,7 +244,7 @@ func (w *strangerWatch) follow(v *VIP, reason wait, long bool) (changed bool) {
 	return false
 }
 
-// forget stops listening, and reports whether err has changed. Only the loop calls it.
+// forget stops listening, and reports whether the result of [strangerWatch.err] has changed. Only the agent's main loop calls it.
 func (w *strangerWatch) forget() (changed bool) {
 	if w.answers == nil {
 		return false
@@ -254,9 +255,9 @@ func (w *strangerWatch) forget() (changed bool) {
 	return changed
 }
 
-// outlivesAgent is for a takeover that waits for a member whose kernel answers, but whose agent sends no signal. It reports whether
-// that has lasted longer than a dead agent's address can. Then another program has the address there, and no agent is left to report
-// it. Only the loop calls it.
+// outlivesAgent reports whether a takeover has waited longer than a dead agent's address can last, for a member whose kernel
+// answers but whose agent sends no signal. In that case another program has the address on the member's host, and no agent is left
+// to report the program. Only the agent's main loop calls it.
 func outlivesAgent(v *VIP, reason wait) bool {
 	standIn := v.election.standIn.Load()
 	return reason == waitMember && (standIn == nil || *standIn == "") && time.Since(v.waiting.since) > binding.LongestLifetime(v.Config().DeadMan)+time.Second
