@@ -19,13 +19,13 @@ const outageGrace = 15 * time.Second
 // Contact is what a Process knows of Consul and of its own session, at one moment.
 type Contact struct {
 	Node    string        // this agent's name; empty until the local Consul agent has answered
-	Session string        // empty: there is none
-	Left    time.Duration // until the session's hold deadline; 0: it has passed, or there is no session
+	Session string        // the session's ID, or empty if there is no session
+	Left    time.Duration // the time until the hold deadline, or 0 if it has passed or there is no session
 
-	Answered     time.Time // when Consul answered last; zero: never
-	FailingSince time.Time // the first failure after that answer; zero: the latest query for the keys was answered
-	Err          error     // the latest failure; nil if there is none
-	LastOutage   Period    // the latest series of unanswered queries that has ended; zero: none
+	Answered     time.Time // when Consul last answered, or zero if it never has
+	FailingSince time.Time // when the queries for the keys began to fail, or zero if the latest succeeded
+	Err          error     // the error of the latest query for the keys, or nil
+	LastOutage   Period    // the latest series of unanswered queries that has ended, or zero
 	// Refused is why the attempts to create a session fail. It is nil if there is a session, and during the first attempts.
 	Refused error
 }
@@ -40,19 +40,19 @@ type contact struct {
 	failing latest.Latest[bool] // the latest request had no answer; set with mu locked
 
 	mu          sync.Mutex // guards all following fields
-	known       Contact    // Process.Contact adds the fields of the session
-	silentSince time.Time  // since when queries have had no answer; zero: the latest had one
+	known       Contact    // all but the fields about the session, which Process.Contact adds
+	silentSince time.Time  // since when queries have had no answer, or zero if the latest had one
 	outage      outage
 }
 
 // outage is what the latest requests say about an outage of Consul.
 type outage struct {
-	ends        time.Duration // when the grace period ends; 0: there was no outage
-	severeEnds  time.Duration // the same for a severe outage: see noteSevere
+	ends        time.Duration // outageGrace after the last unanswered request, or 0 if there was none
+	severeEnds  time.Duration // outageGrace after an outage was last severe: see noteSevere
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
 
-// noteQuery is noteRequest for a query of the watch.
+// noteQuery records the result of a query of the watch, from which [Contact] has its times and its error.
 func (c *contact) noteQuery(err error, now time.Duration) {
 	c.noteRequest(err, now)
 	c.mu.Lock()
@@ -71,7 +71,8 @@ func (c *contact) noteQuery(err error, now time.Duration) {
 	c.known.FailingSince, c.outage.watchFailed = cmp.Or(c.known.FailingSince, time.Now()), now
 }
 
-// noteWrite is noteRequest for a transaction that was sent at the time sent or later.
+// noteWrite records the result of a transaction that was sent at the time sent or later. A committed write also shows that
+// Consul has a leader.
 func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Duration) {
 	if errors.Is(err, consul.ErrUnsent) || (err != nil && errors.Is(ctx.Err(), context.Canceled)) {
 		return // an unsent or canceled write does not show whether Consul answers
@@ -82,8 +83,9 @@ func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Durat
 	}
 }
 
-// noteAgent is noteRequest for a request that tests the local Consul agent: the check's refresh, or the watch if there is no check. A
-// missing answer is severe at once, because a hanging Consul agent can end the session before any other request times out.
+// noteAgent records the result of a request that tests the local Consul agent: the check's refresh, or the watch if there is no
+// check. A missing answer makes the outage severe at once, because a hanging Consul agent can end the session before any other
+// request times out.
 func (c *contact) noteAgent(err error, now time.Duration) {
 	c.noteRequest(err, now)
 	if unanswered(err) {
@@ -91,7 +93,7 @@ func (c *contact) noteAgent(err error, now time.Duration) {
 	}
 }
 
-// noteRequest records the result of a request at the time now.
+// noteRequest records whether Consul has answered a request that ended with err at the time now.
 func (c *contact) noteRequest(err error, now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,8 +106,8 @@ func (c *contact) noteRequest(err error, now time.Duration) {
 	}
 }
 
-// noteSevere records that an outage is severe at the time now: it has ended this process's session, or came close to
-// that. So it may have ended the session of any other member, although that member is alive.
+// noteSevere records that an outage is severe at the time now: it has ended this process's session, or nearly so. A severe
+// outage may have ended the session of any other member, although that member is alive.
 func (c *contact) noteSevere(now time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,11 +155,12 @@ const LongestGap = 1250 * time.Millisecond
 // gaps detects pauses of more than LongestGap in a series of events. It is safe for concurrent use.
 type gaps struct {
 	mu   sync.Mutex    // guards all following fields
-	last time.Duration // the latest event
-	end  time.Duration // of the latest gap
+	last time.Duration // when the latest event was
+	end  time.Duration // when the latest gap ended
 }
 
-// observe records an event at the time now. It returns the end of the latest gap and, if this event ends it, its length.
+// observe records an event at the time now, and returns when the latest gap ended. If this event ends a gap, found is the length
+// of the gap.
 func (g *gaps) observe(now time.Duration) (end, found time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -24,40 +24,41 @@ type Hold struct {
 	contender *Contender
 	process   *Process
 	session   *session
-	run       context.Context // see Context
+	ctx       context.Context // returned by Context
 	cancel    context.CancelFunc
 
 	known  watermark // when the lock was last known to be ours
 	silent silentOwners
-	keeps  latest.Latest[committedKeep] // set by the hold
+	keeps  latest.Latest[committedKeep] // returned by Keeps; set by the maintainer
 	ended  atomic.Pointer[End]          // nil while the hold goes on
 
 	bound chan struct{} // closed by Bound
-	moved *kv.Moved     // set by Bound before it closes bound
-	once  sync.Once     // for Bound
+	moved *kv.Moved     // how the address came here, for the record; set by Bound before it closes bound
+	once  sync.Once     // makes later calls of Bound do nothing
 }
 
 // Acquisition is what this process found when it acquired a lock. It does not change during the hold.
 type Acquisition struct {
-	// Previous is the record that was found when the lock was acquired. In a RecordHandover, the owner From has
-	// transferred the lock and may serve for some milliseconds more.
+	// Previous is the record that was found when the lock was acquired. If its state is RecordHandover, the owner named in From
+	// has transferred the lock, and may serve for some milliseconds more.
 	Previous kv.Record
 	// Before are the hosts whose kernels may still have the address. An entry without a node is an unknown host.
 	Before []kv.Before
 	// Vacant says that the address was released some seconds ago, so an unrelated machine may have been given it since. This
 	// compares the wall clocks of two hosts, and is only a hint.
 	Vacant bool
-	// Contested describes a stranger that had the address in the last ten minutes; nil: there was none.
+	// Contested describes a stranger that had the address in the last ten minutes, or is nil if there was none.
 	Contested *kv.Contested
-	// TookFrom is the node from which the lock was stolen; empty: it was not stolen. Answered says that Consul answered the
+	// TookFrom is the node from which the lock was stolen, or empty if it was not stolen. Answered says that Consul answered the
 	// steal itself. It is false if the answer was lost, and a later read showed that the steal had worked.
 	TookFrom string
 	Answered bool
-	// Committed is how long the write that acquired the lock took; 0: the lock was transferred to this process.
+	// Committed is how long the write that acquired the lock took. It is 0 if the lock was transferred to this process, or
+	// adopted.
 	Committed time.Duration
 	// Inherited says that the lock was adopted from this machine's previous process: see [Inheritance]. Continued says that the
-	// takeover of that process was complete, so the function may go on serving an address that is still bound. With Inherited
-	// but not Continued, the function must return without serving.
+	// takeover of that process was complete, so the caller may go on serving an address that is still bound. With Inherited but
+	// not Continued, the caller must release the lock without serving.
 	Inherited, Continued bool
 	// Busy, with Inherited, says that the previous process kept the lock despite a warning: see [Fitness].Busy.
 	Busy bool
@@ -68,7 +69,7 @@ func (h *Hold) Acquired() Acquisition { return h.Acquisition }
 
 // Context returns a context that ends when the caller has to stop serving. [Hold.Ended] then says why. The end of the context of
 // Acquire does not end it at once, because the lock is first transferred to a successor.
-func (h *Hold) Context() context.Context { return h.run }
+func (h *Hold) Context() context.Context { return h.ctx }
 
 // Bound reports that the address is bound here and nowhere else, so the lock can be transferred from now on. The record
 // publishes took as the duration of the takeover. Later calls do nothing.
@@ -120,7 +121,7 @@ func (h *Hold) Release(result Result) End {
 // finish ends the hold, unless it has ended already.
 func (h *Hold) finish(end End) {
 	if end.Kind == LockLost || end.Kind == SessionLost {
-		now, _ := h.process.readClock() // this may be the first reading after the pause
+		now, _ := h.process.readClock() // reading the clock detects a pause that has only just ended
 		end.Paused = now < time.Duration(h.session.blamePauseUntil.Load())
 	}
 	h.ended.CompareAndSwap(nil, &end)
@@ -131,12 +132,12 @@ func (h *Hold) finish(end End) {
 func (h *Hold) Now() time.Duration { return h.process.now() }
 
 // Remaining is the time until the hold deadline, which only answered renewals move. Zero or less means that nothing
-// may be held any more, even if the function's context has not ended yet.
+// may be held any more, even if [Hold.Context] has not ended yet.
 func (h *Hold) Remaining() time.Duration { return h.session.deadline() - h.process.now() }
 
-// Certain reports whether this process has run without a pause of more than 1.25 s since the lock was last known to be
-// ours. If not, its check may have expired, and another process may have the lock. The Process then asks Consul by
-// itself: either CertainChanged fires or the hold ends.
+// Certain reports whether this process has run without a pause of more than 1.25 s since the lock was last known to be ours.
+// After a longer pause, its check may have expired, and another process may have the lock. The Process then asks Consul by
+// itself, so that either CertainChanged fires or the hold ends.
 func (h *Hold) Certain() bool {
 	known, _ := h.known.Get()
 	_, gap := h.process.readClock()
@@ -157,16 +158,16 @@ func (h *Hold) Confirm(ctx context.Context, since time.Duration) error {
 		known, changed := h.known.Get()
 		_, gap := h.process.readClock()
 		switch {
-		case h.run.Err() != nil:
-			return context.Cause(h.run)
+		case h.ctx.Err() != nil:
+			return context.Cause(h.ctx)
 		case known >= max(gap, since):
 			return nil
 		}
 		h.process.askLeader(max(gap, since))
 		select {
 		case <-changed:
-		case <-h.run.Done():
-			return context.Cause(h.run)
+		case <-h.ctx.Done():
+			return context.Cause(h.ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -193,8 +194,8 @@ func (h *Hold) confirmByKey(ctx context.Context, since time.Duration) {
 	}
 }
 
-// ConfirmIfBlind is Confirm since the latest failure of the watch, which may have hidden the loss of the lock. While
-// the watch works, it sends no request.
+// ConfirmIfBlind returns nil once the lock is certain, and was known to be ours after the latest failure of the watch. A failed
+// watch may have hidden the loss of the lock. While the watch works, no request is sent. The errors are those of [Hold.Confirm].
 func (h *Hold) ConfirmIfBlind(ctx context.Context) error {
 	return h.Confirm(ctx, h.process.contact.getOutage().watchFailed)
 }
@@ -211,15 +212,16 @@ type committedKeep struct {
 	write writeID
 }
 
-// Keeps returns this hold's nonce in [kv.Record].Keep once Consul has committed it, and otherwise "". Only then may the
-// address be kept through an outage, because only then is the next owner warned of that.
+// Keeps returns this hold's nonce in [kv.Record].Keep once Consul has committed it, and until then an empty string. The address
+// may be kept through an outage only with a committed nonce, because the nonce warns the next owner that this host may still
+// serve.
 func (h *Hold) Keeps() string {
 	keep, _ := h.keeps.Get()
 	return keep.nonce
 }
 
-// ShowsKeeps reports whether s is new enough to show the record of [Hold.Keeps]. An outage may begin before the watch
-// has shown it.
+// ShowsKeeps reports whether s is new enough to show the record with the nonce of [Hold.Keeps]. An outage may begin before the
+// watch has shown that record.
 func (h *Hold) ShowsKeeps(s *kv.State) bool {
 	keep, _ := h.keeps.Get()
 	return s != nil && keep.write.shownBy(s)
@@ -231,7 +233,8 @@ func (h *Hold) Tolerated(mac string) {
 	h.contender.stranger.see(h.encounter(kv.Contested{MAC: mac}, *wallClock()), h.process.now())
 }
 
-// encounter adds to the report of a stranger which node has seen it, and since when.
+// encounter completes the report of a stranger with the node that has seen the stranger, and with the times of the first and the
+// latest encounter.
 func (h *Hold) encounter(c kv.Contested, now time.Time) *kv.Contested {
 	c.By, c.Since, c.At = h.process.Node(), now, now
 	if h.Contested != nil && h.Contested.MAC == c.MAC {
@@ -241,7 +244,7 @@ func (h *Hold) encounter(c kv.Contested, now time.Time) *kv.Contested {
 }
 
 // Silent reports previous owners that answered no probe, and whose kernels may have the address for the duration lasts. The
-// records name them for that long, and then as [kv.Before].Lapsed. Call it before [Hold.Bound].
+// records name these owners as silent for that duration, and afterwards as [kv.Before].Lapsed. Call it before [Hold.Bound].
 func (h *Hold) Silent(owners []kv.Before, lasts time.Duration) { h.silent.set(owners, lasts) }
 
 // StillSilent returns those of the owners given to [Hold.Silent] that may still have the address.
@@ -253,14 +256,14 @@ func (h *Hold) StillSilent() []kv.Before {
 // Result tells [Hold.Release] how the caller has stopped serving. The zero Result says that the hold's context has ended,
 // and that the caller has undone everything.
 type Result struct {
-	// Reason is why the function ended by itself; nil: its context ended.
+	// Reason is why the caller steps down. It is nil if the context of the hold has ended.
 	Reason error
-	// Unclean: this host may still use the address. The next owner needs a proof of release.
+	// Unclean says that this host may still use the address, so the next owner needs a proof of release.
 	Unclean bool
-	// Contested: another machine, not a member, answers for the address. Set only MAC and Tries.
+	// Contested says that a stranger answers for the address. Set only MAC and Tries.
 	Contested *kv.Contested
-	// SuccessorSilent: the host to which the lock was transferred does not answer. If its process has
-	// not written the record either, the lock is taken back.
+	// SuccessorSilent says that the host to which the lock was transferred does not answer. If the successor has not written the
+	// record either, the lock is taken back.
 	SuccessorSilent bool
 }
 
@@ -269,17 +272,18 @@ func (r Result) clean() bool { return !r.Unclean && r.Contested == nil }
 // End is how a hold ended.
 type End struct {
 	Kind EndKind
-	// Reason explains the end. It wraps ErrLockLost or ErrSessionLost for those kinds. It is [Result].Reason with SteppedDown,
-	// and the cause of the context with Stopped.
+	// Reason explains the end. With LockLost it wraps ErrLockLost, and with SessionLost it wraps ErrSessionLost. With
+	// SteppedDown it is [Result].Reason, and with Stopped the cause of the context of Acquire.
 	Reason error
 	// Outage, with LockLost or SessionLost, says that Consul has recently failed to answer. In [Hold.Ended] it also says that
-	// Consul has shown no other holder. With [Settings].Failover, a holder that has not bound the address does not count.
+	// Consul has shown no other holder. With [Settings].Failover, Outage is also set if the other holder has not bound the
+	// address yet.
 	Outage bool
 	// Paused, with LockLost or SessionLost in [Hold.Ended], says that this process was just paused for long enough to let its
 	// check expire. The expiry shows late, so this is set even if Consul has confirmed the lock after the pause.
 	Paused bool
-	// Handover, with Transferred, is the record for the successor; nil if it is unknown or the lock has come back. If
-	// it has At, the lock is transferred only after the function has returned.
+	// Handover, with Transferred, is the record for the successor. It is nil if that record is unknown, or if the lock has come
+	// back. If the record has At, the lock is transferred only in [Hold.Release].
 	Handover *kv.Record
 
 	deferred error // the reason of a transfer that is still to be committed: see deferTransfer
@@ -291,9 +295,9 @@ type EndKind int
 // The kinds of ends.
 const (
 	Stopped     EndKind = iota // the context of Acquire ended
-	Transferred                // the lock is a successor's, as intended
-	Released                   // an operator requested it, or pinned the lock to nobody
-	SteppedDown                // the function ended by itself
+	Transferred                // the lock was transferred to a successor
+	Released                   // an operator requested the release, or pinned the lock to nobody
+	SteppedDown                // the caller released the lock while the hold went on
 	LockLost                   // the lock is lost, the session is not
 	SessionLost                // the session is lost, and all locks with it
 	Taken                      // another member stole the lock, because this host did not answer on the wire
@@ -315,14 +319,15 @@ func transferredBy(record kv.Record, reason error) End {
 	return End{Kind: Transferred, Reason: fmt.Errorf("transferred to %s: %w", record.Node, reason), Handover: &record}
 }
 
-// deferTransfer is the end of a hold whose lock is transferred only after its function has returned.
+// deferTransfer is the end of a hold whose lock is transferred only in [Hold.Release], after the caller has unbound the address.
 func deferTransfer(record kv.Record, reason error) End {
 	end := transferredBy(record, reason)
 	end.Handover.At, end.deferred = wallClock(), reason
 	return end
 }
 
-// maxKeepers limits how many silent keepers a record names. They have no deadline, so dead hosts would pile up.
+// maxKeepers limits how many silent keepers a record names. A keeper has no deadline after which it could be left out, so dead
+// hosts would pile up in the record.
 const maxKeepers = 4
 
 // silentOwners are the previous owners that did not answer when this process bound the address. It is safe for
@@ -333,8 +338,8 @@ type silentOwners struct {
 
 	mu     sync.Mutex // guards all following fields
 	owners kv.PreviousOwners
-	since  time.Duration // on the Process's clock
-	lasts  time.Duration // until their kernels remove an address that no process refreshes
+	since  time.Duration // when the owners were found silent, on the Process's clock
+	lasts  time.Duration // how long their kernels keep an address that no process refreshes
 }
 
 func (s *silentOwners) set(owners []kv.Before, lasts time.Duration) {
@@ -344,9 +349,9 @@ func (s *silentOwners) set(owners []kv.Before, lasts time.Duration) {
 	s.owners, s.since, s.lasts = kv.PreviousOwners{Silent: owners}.Without(s.process.Node()), now, lasts
 }
 
-// get returns the owners that may still have the address, and when that changes, or 0. Once the address's lifetime has passed,
-// only a running process can have it. Such a process stops when it reaches Consul again, or else at the end of its TTL. A
-// keeper does not stop at its TTL.
+// get returns the owners that may still have the address, and after what time to ask again, or 0 if time alone changes nothing.
+// Once the address's lifetime has passed, only a host with a running process can have the address. That process stops when it
+// reaches Consul again, or else at the end of its TTL. A keeper does not stop at its TTL.
 func (s *silentOwners) get() (_ kv.PreviousOwners, again time.Duration) {
 	now := s.process.now()
 	v, _ := s.process.latest.Get()

@@ -13,41 +13,42 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// maintainer does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. From begin
-// to end, the goroutine of run owns it; before and after, that of Acquire does. At most one write is under way,
-// so that each can be conditional on the one before. The write has its own goroutine, so that a hanging request cannot hide
-// the loss of the lock.
+// maintainer does the work in Consul while a lock is held: it writes the record, notices a loss, and transfers the lock. Between
+// begin and end it belongs to the goroutine of run, and otherwise to the goroutine of Acquire and Release. At most one write is
+// under way, so that each write can be conditional on the one before. A write has its own goroutine, so that a hanging request
+// cannot hide the loss of the lock.
 type maintainer struct {
 	hold    *Hold
-	lock    *Lock // of the Contender
+	lock    *Lock
 	key     ownedKey
 	records records
 
 	// Set by begin.
-	stop           context.Context // the context of Acquire
-	running        sync.WaitGroup  // for the goroutine of run
+	acquireCtx     context.Context // its end asks for a stop, which transfers the lock if it can
+	running        sync.WaitGroup  // lets end join the goroutine of run
 	unwatchSession func() bool     // stops the context.AfterFunc that ends the hold with its session
 
 	pending    pendingTransfer
-	result     chan writeResult        // of the write under way
+	result     chan writeResult        // receives the result of the write under way
 	writing    bool                    // a write is under way
-	abort      context.CancelCauseFunc // abandons the transfer under way; nil: there is none
-	mayPrune   bool                    // the address is bound, and the delay of pruneIn has passed
-	prepared   bool                    // Prepare of the lock was called and has returned
+	abort      context.CancelCauseFunc // abandons the transfer under way; nil if there is none
+	mayPrune   bool                    // it is time to remove the previous owners from the record
+	prepared   bool                    // Delegate.Prepare has run, and Delegate.Kept has not undone it
 	passedOver string                  // the session of the last successor that did not answer
-	failures   *failurelog.Log         // of rewrite
+	failures   *failurelog.Log         // logs the failed writes of the record
 
-	stopDeadline time.Time   // for the transfer of a stop; zero: the process does not stop
+	stopDeadline time.Time   // when the transfer of a stop must be done; zero unless the hold is stopping
 	stopTimer    *time.Timer // fires at stopDeadline
-	seenTimer    *time.Timer // fires when checkSeen is due
-	seenDue      bool        // it has fired
+	seenTimer    *time.Timer // fires when it is time to check that the watch still shows the lock
+	seenDue      bool        // seenTimer has fired, and step has not made the check yet
 
-	// These close when step has to run again. stateChanged is set only until the watch shows our last write.
+	// These channels close when step has to run again. stateChanged is nil once the watch shows our last write, because
+	// Contender.news then reports each change that concerns the lock.
 	stateChanged, termsChanged <-chan struct{}
 }
 
-// acquired records that our write has acquired the lock at index. sent is when the request that proves it was sent, and took
-// is the duration of the write.
+// acquired records that our write has acquired the lock at index. sent is when the request that proves the acquisition was sent,
+// and took is the duration of the write.
 func (m *maintainer) acquired(index uint64, sent, took time.Duration) *maintainer {
 	m.records.committed, m.key.written.index, m.key.seen, m.hold.Committed = true, index, max(m.key.seen, sent), took
 	m.hold.known.Set(sent)
@@ -57,9 +58,9 @@ func (m *maintainer) acquired(index uint64, sent, took time.Duration) *maintaine
 // begin creates the context of the hold, and starts the goroutine of run, which [maintainer.end] joins. ctx is the context of Acquire.
 func (m *maintainer) begin(ctx context.Context) {
 	hold := m.hold
-	m.stop = ctx
+	m.acquireCtx = ctx
 	hold.maintainer = m
-	hold.run, hold.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	hold.ctx, hold.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	m.unwatchSession = context.AfterFunc(hold.session.ctx, func() { hold.finish(m.sessionLost()) })
 	if m.records.committed {
 		m.publishKeep()
@@ -78,19 +79,19 @@ func (m *maintainer) publishKeep() {
 	}
 }
 
-// run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not
-// ours, or that no node may have it.
+// run is the only writer of the key until the hold ends. It ends the hold as soon as a State shows that the key is not ours, or
+// that the lock is pinned to nobody.
 func (m *maintainer) run() {
 	hold := m.hold
 	m.result = make(chan writeResult, 1)
 	m.failures = failurelog.New(m.key.log, "writing the record")
 	m.pending.timer, m.stopTimer, m.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(hold.session.ttl/2)
 	defer m.close()
-	stopped, bound := m.stop.Done(), hold.bound
+	stopped, bound := m.acquireCtx.Done(), hold.bound
 	var prune <-chan time.Time
-	for hold.run.Err() == nil {
+	for hold.ctx.Err() == nil {
 		stack.Borrow(m.step)
-		hold.contender.setIdle(m.mayPrune && !m.writing && !m.prepared && hold.run.Err() == nil)
+		hold.contender.setIdle(m.mayPrune && !m.writing && !m.prepared && hold.ctx.Err() == nil)
 		select {
 		case <-m.stateChanged:
 		case <-hold.contender.news:
@@ -110,10 +111,10 @@ func (m *maintainer) run() {
 			m.beginStop()
 		case <-m.stopTimer.C:
 			// A transfer under way has the same deadline, and only its result tells whether it was sent.
-			if m.key.underWay == nil {
+			if m.key.transferEnd == nil {
 				hold.finish(m.stopEnd())
 			}
-		case <-hold.run.Done():
+		case <-hold.ctx.Done():
 		}
 	}
 }
@@ -149,7 +150,7 @@ func (m *maintainer) step() {
 // write starts the write that is due, unless one is under way.
 func (m *maintainer) write(v observed, terms *Terms) {
 	hold, r := m.hold, &m.records
-	if m.writing || hold.run.Err() != nil {
+	if m.writing || hold.ctx.Err() != nil {
 		return
 	}
 	served := hold.isBound()
@@ -160,7 +161,8 @@ func (m *maintainer) write(v observed, terms *Terms) {
 			m.pending.timer.Reset(retryDelay)
 		}
 	}
-	stays := hold.process.contenders.restarting.Load() && !m.prepared // the next process transfers the lock
+	// Before a restart the lock stays, and the next process transfers it.
+	stays := hold.process.contenders.restarting.Load() && !m.prepared
 	leaving := m.stopping() || (served && m.pending.due && !stays)
 	if !leaving {
 		m.undoPrepare()
@@ -177,11 +179,11 @@ func (m *maintainer) write(v observed, terms *Terms) {
 	case !r.committed || (m.mayPrune && r.namesTooMany()) || terms.Owner != r.current.Owner || terms.Keep != (r.current.Keep != ""),
 		served && terms.Attaching != r.current.Attaching:
 		record, written := r.updated(terms.Owner), m.key.written
-		if served { // before that, the caller may not know yet that the previous process has attached the address
+		if served { // before the bind, the caller may not know that the previous process has attached the address
 			record.Attaching = terms.Attaching
 		}
 		record.Keep = terms.keepValue(record.Keep)
-		m.start(hold.run, func(ctx context.Context) writeResult { return m.key.rewrite(ctx, record, written, m.failures) })
+		m.start(hold.ctx, func(ctx context.Context) writeResult { return m.key.rewrite(ctx, record, written, m.failures) })
 	}
 }
 
@@ -198,18 +200,18 @@ func (m *maintainer) start(ctx context.Context, write func(context.Context) writ
 
 // writeResult is what the goroutine of a write reports to run.
 type writeResult struct {
-	sent       time.Duration
-	index      uint64
-	end        *End       // what ends the hold; nil: it goes on
-	record     *kv.Record // what was written; nil: nothing, or a transfer
-	refused    bool       // a transfer has not happened, and is to be retried
-	prepared   bool       // Prepare has returned
-	passedOver string     // the session of a successor that did not answer
+	sent       time.Duration // when the request that proves the write was sent
+	index      uint64        // the key's new index, or 0 if it is unknown or unchanged
+	end        *End          // the end of the hold, or nil if the hold goes on
+	record     *kv.Record    // the record that was written; nil after a transfer or a failure
+	refused    bool          // a transfer has not happened, and is to be retried
+	prepared   bool          // Prepare has returned
+	passedOver string        // the session of a successor that did not answer
 }
 
 // onResult applies the result of the write that was under way.
 func (m *maintainer) onResult(r writeResult) {
-	m.writing, m.key.underWay = false, nil
+	m.writing, m.key.transferEnd = false, nil
 	if m.abort != nil {
 		m.abort(nil)
 		m.abort = nil
@@ -236,11 +238,11 @@ func (m *maintainer) onResult(r writeResult) {
 }
 
 const (
-	// pruneDelay is how long after the bind the previous owners are pruned from the record, at most. That write is not urgent,
-	// and it wakes every member, which may still be binding other addresses.
+	// pruneDelay is how long after the bind the previous owners are removed from the record, at most. The write that removes
+	// them is not urgent, and it wakes every member, which may still be binding other addresses.
 	pruneDelay = 200 * time.Millisecond
-	// pruneSlot is the delay after a handover, when a move command may be waiting for that write. All delays end at a multiple
-	// of pruneSlot, so that hundreds of addresses share few transactions.
+	// pruneSlot replaces pruneDelay after a handover, because a move command may be waiting for the pruned record. All delays
+	// end at a multiple of pruneSlot, so that hundreds of addresses share few transactions.
 	pruneSlot = 50 * time.Millisecond
 )
 
@@ -253,7 +255,8 @@ func (m *maintainer) pruneIn() time.Duration {
 	return inSlot(delay)
 }
 
-// silenceEnds fires when the record need not name silent owners any more. It is nil if there are none.
+// silenceEnds returns a channel that fires when the record may have to name fewer silent owners. It returns nil if no silent
+// owner can expire.
 func (m *maintainer) silenceEnds() <-chan time.Time {
 	if _, left := m.hold.silent.get(); left > 0 {
 		return time.After(inSlot(left + pruneSlot))
@@ -266,7 +269,7 @@ func inSlot(delay time.Duration) time.Duration {
 	return delay - time.Duration(time.Now().Add(delay).UnixNano())%pruneSlot
 }
 
-// close waits for the write under way.
+// close stops the timers of run, and waits for the write under way.
 func (m *maintainer) close() {
 	m.hold.contender.setIdle(false)
 	m.pending.timer.Stop()
@@ -280,7 +283,7 @@ func (m *maintainer) close() {
 const (
 	// lossTimeout limits the request that finds out whether the session was lost with the lock.
 	lossTimeout = time.Second
-	// holdOffTime is how long a lock is left to others after a requested release without a successor: enough for a
+	// holdOffTime is how long a lock is left to others after a requested release without a successor. It is long enough for a
 	// `consul lock` that waits, or is about to be started.
 	holdOffTime = 10 * time.Second
 )
@@ -293,10 +296,11 @@ func (m *maintainer) end(result Result) End {
 	m.hold.finish(End{Kind: SteppedDown, Reason: cmp.Or(result.Reason, errReturned)})
 	m.running.Wait()
 	m.unwatchSession()
-	return m.conclude(m.stop, result)
+	return m.conclude(m.acquireCtx, result)
 }
 
-// conclude transfers or releases the lock after the caller has stopped serving, as far as that is still to be done.
+// conclude does what the end of the hold still requires in Consul, after the caller has stopped serving. Usually it transfers or
+// releases the lock.
 func (m *maintainer) conclude(ctx context.Context, result Result) End {
 	hold, end := m.hold, m.hold.Ended()
 	v, _ := hold.process.latest.Get()
@@ -330,7 +334,7 @@ func (m *maintainer) conclude(ctx context.Context, result Result) End {
 	return end
 }
 
-// transferUnbound transfers the lock after this process has stopped serving, and reports whether that has worked. The
+// transferUnbound transfers the lock after this process has stopped serving, and reports whether the transfer has worked. The
 // record tells the successor that it need not wait for a frame.
 func (m *maintainer) transferUnbound(ctx context.Context, to kv.Candidate, reason error) bool {
 	index, err := m.key.transfer(ctx, m.records.afterUnbind(to, reason), m.key.written)
@@ -343,8 +347,8 @@ func (m *maintainer) transferUnbound(ctx context.Context, to kv.Candidate, reaso
 	return true
 }
 
-// afterLoss asks Consul whether the session was lost with the lock. If not, the key may still have our session, because
-// it was overwritten or could not be seen, so it is released.
+// afterLoss asks Consul whether the session was lost with the lock. If the session lives, the key is released. A key that was
+// overwritten or could not be seen may still have our session, and would block all other members.
 func (m *maintainer) afterLoss(ctx context.Context, lost End, result Result) End {
 	once, cancel := context.WithTimeout(context.WithoutCancel(ctx), lossTimeout)
 	defer cancel()

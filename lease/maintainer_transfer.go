@@ -18,8 +18,9 @@ const (
 	successorTimeout = transferTimeout / 2
 )
 
-// nextTransfer is where the lock should go, as v shows it. With UnfitIneligible, an unfit owner without a fit successor
-// releases the lock, but only once its member key says that it is unfit: another member may have become fit meanwhile.
+// nextTransfer returns where the lock should go, as v shows it. With UnfitIneligible, an unfit owner without a fit successor
+// releases the lock. It does so only once v shows the owner's member key as unfit, because an older State may lack another
+// member that has become fit meanwhile.
 func (m *maintainer) nextTransfer(v observed, terms *Terms) kv.Transfer {
 	node := m.hold.process.Node()
 	next := v.Continued(m.lock.Name, node, m.pending.Transfer, v.Transfer(m.lock.Name, node, terms.PreemptDelay))
@@ -48,8 +49,8 @@ func (m *maintainer) standIn(v observed, terms *Terms) (to kv.Candidate, ok bool
 	return kv.Candidate{Node: terms.ServedBy, Session: member.Session}, contends && !v.MayBeDead(terms.ServedBy)
 }
 
-// beginStop sets the deadline of a stop, and abandons a transfer under way, which might outlast it. If there is neither a
-// successor nor a Prepare to run, the hold ends at once.
+// beginStop reacts to the end of the context of Acquire. It sets the deadline of the stop, and abandons a transfer under way,
+// which might outlast the deadline. If there is neither a successor nor a Prepare to run, the hold ends at once.
 func (m *maintainer) beginStop() {
 	terms, _ := m.hold.contender.terms.Get()
 	timeout, prepares := m.hold.process.contenders.transferTime(), m.mustPrepare(terms)
@@ -58,7 +59,7 @@ func (m *maintainer) beginStop() {
 	}
 	m.stopWithin(timeout)
 	if m.abort != nil {
-		m.abort(context.Cause(m.stop))
+		m.abort(context.Cause(m.acquireCtx))
 	}
 	v, _ := m.hold.process.latest.Get()
 	if _, ok := m.successor(v); !ok && !prepares {
@@ -74,9 +75,10 @@ func (m *maintainer) stopWithin(timeout time.Duration) {
 func (m *maintainer) stopping() bool { return !m.stopDeadline.IsZero() }
 
 // stopEnd is the end of a hold that stops without a transfer.
-func (m *maintainer) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(m.stop)} }
+func (m *maintainer) stopEnd() End { return End{Kind: Stopped, Reason: context.Cause(m.acquireCtx)} }
 
-// successor is the member to transfer the lock to, if the address is bound and there is one.
+// successor returns the member to transfer the lock to. It returns false if there is no such member, or if the address is not
+// bound yet.
 func (m *maintainer) successor(v observed) (to kv.Candidate, ok bool) {
 	if v.State == nil || !m.hold.isBound() {
 		return kv.Candidate{}, false
@@ -89,14 +91,15 @@ func (m *maintainer) mustPrepare(terms *Terms) bool {
 	return terms.PrepareTimeout > 0 && !m.prepared && m.hold.isBound()
 }
 
-// prepare calls Prepare, unless a write is under way. It counts as a write, so no other one begins meanwhile.
+// prepare starts [Delegate.Prepare], unless a write is under way. The call counts as a write, so that no write begins while it
+// runs.
 func (m *maintainer) prepare(terms *Terms, reason error) {
 	if m.writing {
 		return
 	}
 	// Ask Consul first. Without a leader the transfer would fail, and Prepare would run again for every retry.
 	ask := !m.stopping() && reason == m.pending.Reason && m.pending.Request == 0 && m.pending.due
-	m.start(m.hold.run, func(ctx context.Context) writeResult {
+	m.start(m.hold.ctx, func(ctx context.Context) writeResult {
 		if ask && !m.confirmed(ctx) {
 			return writeResult{refused: true}
 		}
@@ -110,7 +113,7 @@ func (m *maintainer) prepare(terms *Terms, reason error) {
 // leavingReason is why the lock is about to be given up.
 func (m *maintainer) leavingReason() error {
 	if m.stopping() {
-		return context.Cause(m.stop)
+		return context.Cause(m.acquireCtx)
 	}
 	return m.pending.Reason
 }
@@ -124,14 +127,15 @@ func (m *maintainer) undoPrepare() {
 	m.lock.Delegate.Kept()
 }
 
-// transferAtStop transfers the lock because the hold is to stop. If that is not possible, it ends the hold.
+// transferAtStop transfers the lock because the context of Acquire has ended. If no transfer is possible, it ends the hold, and
+// Release then frees the lock.
 func (m *maintainer) transferAtStop(v observed) {
 	to, ok := m.successor(v)
 	if !ok {
 		m.hold.finish(m.stopEnd())
 		return
 	}
-	reason, written, deadline, stopEnd := context.Cause(m.stop), m.key.written, m.stopDeadline, m.stopEnd()
+	reason, written, deadline, stopEnd := context.Cause(m.acquireCtx), m.key.written, m.stopDeadline, m.stopEnd()
 	record := m.records.handover(to, reason)
 	m.startTransfer(record, reason, func(ctx context.Context) writeResult {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
@@ -146,8 +150,8 @@ func (m *maintainer) transferAtStop(v observed) {
 	})
 }
 
-// transferPending starts the transfer that is due. One that has waited confirms the lock first: if Consul has lost its
-// leader meanwhile, the address would go and nobody could take it.
+// transferPending starts the transfer that is due. A transfer that has waited confirms the lock first. If Consul has lost its
+// leader meanwhile, this host would give the address up, and no other host could take it.
 func (m *maintainer) transferPending(v observed, terms *Terms) {
 	due, written := m.pending.Transfer, m.key.written
 	waited := due.Delay > 0 || m.prepared
@@ -180,16 +184,17 @@ func (m *maintainer) transferPending(v observed, terms *Terms) {
 // startTransfer starts a write that transfers the lock with record, and that beginStop can abandon. The record has no
 // session if a release was requested and there is no successor.
 func (m *maintainer) startTransfer(record kv.Record, reason error, write func(context.Context) writeResult) {
-	ctx, abort := context.WithCancelCause(m.hold.run)
+	ctx, abort := context.WithCancelCause(m.hold.ctx)
 	m.abort = abort
 	if record.Session != "" {
-		m.key.underWay = new(transferredBy(record, reason))
+		m.key.transferEnd = new(transferredBy(record, reason))
 	}
 	m.start(ctx, write)
 }
 
-// successorSilent reports whether a transfer that stops first would go to a dead host. Taking the lock back afterwards
-// would be no faster than Consul, because the next owner would need a proof of release.
+// successorSilent reports whether the successor's host is dead. It asks only before a transfer that stops serving first. Taking
+// the lock back after that transfer would be no faster than waiting for Consul, because the next owner would need a proof of
+// release.
 func (m *maintainer) successorSilent(ctx context.Context, to kv.Candidate) bool {
 	if !m.stopsFirst() || to.Node == "" {
 		return false
@@ -209,9 +214,10 @@ func (m *maintainer) stopsFirst() bool {
 	return (m.hold.process.cfg.StopFirst || terms.Remote) && !m.lock.Unbound
 }
 
-// passOver writes the record that names a silent successor as unheard. A stop waits for it, so its time is limited.
+// passOver writes the record that names a silent successor as unheard, so that the lock goes to another member. A stop waits for
+// this write, so its time is limited.
 func (m *maintainer) passOver(silent kv.Candidate, record kv.Record, written writeID) writeResult {
-	ctx, cancel := context.WithTimeout(m.hold.run, transferTimeout)
+	ctx, cancel := context.WithTimeout(m.hold.ctx, transferTimeout)
 	defer cancel()
 	r := m.key.rewrite(ctx, record, written, m.failures)
 	r.refused = true
@@ -221,16 +227,16 @@ func (m *maintainer) passOver(silent kv.Candidate, record kv.Record, written wri
 	return r
 }
 
-// confirmed reports whether Consul has a leader, which says that the lock is ours.
+// confirmed reports whether Consul's leader confirms within transferTimeout that the lock is ours.
 func (m *maintainer) confirmed(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	return m.hold.Confirm(ctx, m.hold.Now()) == nil
 }
 
-// handOver transfers the lock while this process serves; with StopFirst it only ends the hold, and conclude transfers. A write
-// without an answer may have been committed, so it ends the hold too. If it was not committed, the next Acquire finds the lock
-// still under our session.
+// handOver transfers the lock while this process serves. With StopFirst it only ends the hold, and conclude transfers the lock.
+// A write without an answer may have been committed, so it ends the hold too. If that write was not committed, the next Acquire
+// finds the lock still under our session.
 func (m *maintainer) handOver(ctx context.Context, record kv.Record, written writeID, reason error) writeResult {
 	if m.stopsFirst() {
 		return writeResult{end: new(deferTransfer(record, reason))}
@@ -241,7 +247,7 @@ func (m *maintainer) handOver(ctx context.Context, record kv.Record, written wri
 	case errors.Is(err, consul.ErrConflict), errors.Is(err, consul.ErrUnsent):
 		log.Warn("could not transfer the lock", "to", record.Node, "error", err)
 		return writeResult{refused: true}
-	case err != nil && m.hold.Ended().Kind != Transferred: // otherwise a State has shown it before the answer came
+	case err != nil && m.hold.Ended().Kind != Transferred: // if the hold has ended as Transferred, the watch has confirmed the write
 		log.Warn("transferring the lock, but Consul did not confirm it", "to", record.Node, "error", err)
 		end.Reason = fmt.Errorf("transfer to %s not confirmed by Consul: %w", record.Node, reason)
 	default:

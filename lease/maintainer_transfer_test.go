@@ -384,7 +384,7 @@ func TestALockOfAnEndedSessionWasNotTransferred(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.holdLock(ours).acquired()
 		transfer := transferredBy(kv.Record{Node: "h2", Session: "other"}, kv.ErrRequested)
-		k := ownedKey{process: b.process, session: &session{id: "own"}, terms: new(latest.Latest[*Terms]), underWay: &transfer}
+		k := ownedKey{process: b.process, session: &session{id: "own"}, terms: new(latest.Latest[*Terms]), transferEnd: &transfer}
 		k.terms.Set(new(ours.Terms))
 		for why, want := range map[cause.Cause]EndKind{cause.Requested: Transferred, cause.DeadProcess: LockLost} {
 			record := kv.Record{State: kv.RecordHeld, Node: "h2", Session: "other", Moved: &kv.Moved{From: "h1", Cause: string(why)}}

@@ -20,28 +20,32 @@ import (
 const (
 	// releaseTimeout limits one attempt to release a lock. If a stop's attempt fails, the end of the session frees the lock.
 	releaseTimeout = 1500 * time.Millisecond
-	// refusedLimit is how long Consul may refuse the release of a lock that counts as lost.
+	// refusedLimit is how long Consul may refuse the release of a lost lock before this process gives up its session.
 	refusedLimit = 10 * time.Second
 	// transferTimeout limits a transfer. A stop may take four seconds, and needs time for a release if the transfer fails.
 	transferTimeout = time.Second
-	// transfersPerTimeout fill three transactions, which even an overloaded Consul commits within transferTimeout.
+	// transfersPerTimeout is how many transfers get one transferTimeout. They fill three transactions, which even an overloaded
+	// Consul commits in that time.
 	transfersPerTimeout = 100
-	// takeBackTimeout is what remains of a stop's four seconds after a transfer, the wait for ready and the cleanup.
+	// takeBackTimeout limits the attempts to take a lock back. It is what remains of a stop's four seconds after a transfer, the
+	// wait for the successor's ready frame, and the cleanup.
 	takeBackTimeout = 750 * time.Millisecond
 )
 
-// ownedKey is the key of a held lock, as this process has last written or seen it. It belongs to the hold.
+// ownedKey is the key of a held lock, as this process has last written or seen it. It belongs to the maintainer.
 type ownedKey struct {
 	process *Process
 	session *session
 	name    string
 	log     hclog.Logger
-	known   *watermark             // of the Hold
-	terms   *latest.Latest[*Terms] // of the Contender
+	known   *watermark             // when the lock was last known to be ours; shared with the Hold
+	terms   *latest.Latest[*Terms] // shared with the Contender
 
-	written  writeID       // the write on which the next one is conditional
-	seen     time.Duration // when the query was sent that last showed the lock as ours
-	underWay *End          // set during a transfer, whose success the watch may show before Consul answers the write
+	written writeID       // our last write, on which the next write is conditional
+	seen    time.Duration // when the query was sent that last showed the lock as ours
+	// transferEnd is how the hold ends if the transfer under way succeeds, or nil if there is no transfer. The watch may show
+	// the success before Consul answers the write.
+	transferEnd *End
 }
 
 // verify compares the key with the latest State. It returns true if the hold has to end at once.
@@ -71,14 +75,15 @@ func (k *ownedKey) verify(v observed) (End, bool) {
 // lost explains why the hold is over, given a key l that is no longer as we wrote it.
 func (k *ownedKey) lost(l kv.Lock) End {
 	node := k.process.Node()
-	stolen := l.Record.TookFrom == node || (l.Record.Unheard != nil && l.Record.Unheard.Node == node) // or taken back
+	// A lock that was taken back from this host names it as Unheard, and counts as stolen too.
+	stolen := l.Record.TookFrom == node || (l.Record.Unheard != nil && l.Record.Unheard.Node == node)
 	lost := func(how string) End { return End{Kind: LockLost, Reason: fmt.Errorf("%w: %s", ErrLockLost, how)} }
 	switch {
 	case stolen && l.Record.Session != k.session.id:
 		reason := cause.DeadHost.Errorf("taken over by %s: this host did not answer on the wire", l.Record.Node)
 		return End{Kind: Taken, Reason: cause.TakenOver.Wrap(reason)}
-	case k.underWay != nil && l.Session == k.underWay.Handover.Session && !followedCrash(l.Record):
-		return *k.underWay
+	case k.transferEnd != nil && l.Session == k.transferEnd.Handover.Session && !followedCrash(l.Record):
+		return *k.transferEnd
 	case l.Record.State == kv.RecordHandover && l.Record.From == node && l.Session != "" && l.Session != k.session.id:
 		return End{Kind: Transferred, Reason: cause.Cause(l.Record.Cause).Errorf("transferred to %s, confirmed late", l.Record.Node), Handover: &l.Record}
 	case l.Index == 0:
@@ -93,7 +98,8 @@ func (k *ownedKey) lost(l kv.Lock) End {
 		end.Outage = l.Record.Node != "" && k.process.recentOutage() // an expired session leaves the record in the key
 		return end
 	}
-	// With Failover, we may go on serving if the new holder has not bound the address: it waits for us, and returns the lock.
+	// With Failover, we may go on serving if the new holder has not bound the address, because that holder waits for us and
+	// returns the lock.
 	end := lost("session " + l.Session + " holds it")
 	terms, _ := k.terms.Get()
 	end.Outage = terms.Failover && len(l.Record.Before) > 0 && k.process.recentOutage()
@@ -114,10 +120,11 @@ func (k *ownedKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over bo
 	case age < ttl/2:
 		return ttl/2 - age, End{}, false
 	case age < ttl:
-		// The watch may be pausing after an error. An answer may also lack the key, so ask repeatedly.
+		// Wake the watch, which may be pausing after an error. Its answer may lack the key, so ask repeatedly.
 		k.process.reread.Set()
 		return min(ttl/8, ttl-age), End{}, false
-	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage(): // a keeper stops when the next owner asks it to
+	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage():
+		// A keeper may go on without seeing its key, because it stops when the next owner asks it to.
 		return time.Second, End{}, false
 	}
 	return 0, End{Kind: LockLost, Reason: cause.Outage.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true
@@ -181,7 +188,7 @@ func (k *ownedKey) transfer(ctx context.Context, record kv.Record, written write
 func (k *ownedKey) takeBack(ctx context.Context, v *kv.State, handover, record kv.Record) {
 	l := v.Locks[k.name]
 	switch {
-	case !k.written.shownBy(v): // the watch is late; the write fails if the successor has written
+	case !k.written.shownBy(v): // the watch is late, so use our own index; the write fails if the successor has written
 		l.Index = k.written.index
 	case l.Session != handover.Session || !l.Record.Same(handover):
 		return
@@ -201,9 +208,9 @@ func (k *ownedKey) takeBack(ctx context.Context, v *kv.State, handover, record k
 	k.log.Warn("lock taken back from a successor that does not answer", "node", handover.Node)
 }
 
-// release releases the lock with record. It retries until the session is lost or ctx has ended, because a lock without a
-// serving owner helps nobody. If Consul keeps refusing to release a lost lock, for example for a missing permission,
-// our renewals would block all other members for ever. So it then gives up the session too.
+// release releases the lock with record. It retries until the session is lost or ctx has ended, because a lock without a serving
+// owner helps nobody. Consul may keep refusing to release a lost lock, for example for a missing permission. Our renewals would
+// then block all other members for ever, so release gives up the session too.
 func (k *ownedKey) release(ctx context.Context, record kv.Record, reason error) {
 	var pause consul.Backoff
 	failures := failurelog.New(k.log, "releasing the lock")
@@ -224,8 +231,8 @@ func (k *ownedKey) release(ctx context.Context, record kv.Record, reason error) 
 	}
 }
 
-// releaseOnce is conditional on the key's index, because an abandoned request may arrive after the lock has become ours
-// again.
+// releaseOnce makes one attempt to release the lock. The write is conditional on the key's index, because an abandoned request
+// may arrive after the lock has become ours again.
 func (k *ownedKey) releaseOnce(ctx context.Context, record kv.Record) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
@@ -245,7 +252,7 @@ func (k *ownedKey) releaseOnce(ctx context.Context, record kv.Record) error {
 		case l.Session != k.session.id:
 			return nil // not ours any more
 		case l.Index != k.written.index && l.Record.TransferredTo(k.process.Node()):
-			return nil // transferred to us again meanwhile: its sender may still serve
+			return nil // the lock was transferred to us again, and its sender may still serve
 		case l.Index == k.written.index:
 			return err // refused for another reason, such as a missing permission
 		}

@@ -7,14 +7,15 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// records makes the records that one hold writes. It belongs to the hold.
+// records makes the records that one hold writes. It belongs to the maintainer.
 type records struct {
 	hold      *Hold
-	current   kv.Record // as it is in the key, or is about to be
+	current   kv.Record // the record that is in the key, or is about to be written
 	committed bool      // current is in the key
 }
 
-// stolenFrom marks the record as a steal, so that node, if it is alive, can tell that from an unexplained loss of its lock.
+// stolenFrom marks the record as a steal from node. If that node is alive, it can then tell the steal from an unexplained loss
+// of its lock.
 func (r *records) stolenFrom(node string) {
 	r.hold.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, kv.ReasonHostDead, string(cause.DeadHost)
 	r.current.Moved = r.hold.Previous.MovedFrom(node, 0)
@@ -25,7 +26,8 @@ func (r *records) namesTooMany() bool {
 	return len(r.current.Before) > 0 || len(r.current.Silent) > len(r.knownSilent())
 }
 
-// updated is the current record, brought up to date. Once the address is bound, only silent owners may have it too.
+// updated returns the current record with this owner. Once the address is bound, the record names no previous owners except the
+// silent ones.
 func (r *records) updated(owner kv.Owner) kv.Record {
 	record := r.current
 	record.Owner = owner
@@ -35,8 +37,9 @@ func (r *records) updated(owner kv.Owner) kv.Record {
 	return record
 }
 
-// knownSilent returns the silent owners for a held record, without the entry for an unknown host. The first owner of every
-// address has that entry, and removing it later would cost a write. An owner that finds a held record probes all hosts anyway.
+// knownSilent returns the silent owners for a record in the state held, without the entry for an unknown host. The first owner
+// of every address has that entry, and removing it later would cost a write. Leaving it out is safe, because an owner that finds
+// a held record probes all hosts anyway.
 func (r *records) knownSilent() []kv.Before { return r.previousOwners().Without("").Silent }
 
 // previousOwners returns the other hosts that may have the address now.
@@ -78,7 +81,7 @@ func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.R
 		State: kv.RecordReleased, Node: hold.process.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
-	if !stopping { // written like a returned lock, which even a drained owner accepts
+	if !stopping { // write it like a lock that a successor has returned, which even a drained owner accepts
 		record.State, record.From, record.Hops = kv.RecordHandover, hold.process.Node(), 1
 		record.Session, record.TTL, record.Version = hold.session.id, handover.TTL, handover.Version
 	}

@@ -37,15 +37,15 @@ type session struct {
 	ttl  time.Duration
 
 	// Set only for an adopted session.
-	adoptions []int64 // for the member key
-	enrolled  writeID // the write that has counted the adoption
+	adoptions []int64 // when the session was adopted, as the member key lists it
+	enrolled  writeID // our write of the member key that has counted the adoption
 
 	// Times on the Process's clock.
-	created         time.Duration // when the request to create it was sent
-	joinWaitUntil   atomic.Int64  // a time.Duration: until then free locks are left alone
-	holdDeadline    atomic.Int64  // a time.Duration: see deadline
-	renewFailed     atomic.Int64  // a time.Duration: when a renewal last failed; 0: never
-	blamePauseUntil atomic.Int64  // a time.Duration: a loss before then has End.Paused
+	created         time.Duration // when the request to create the session was sent
+	joinWaitUntil   atomic.Int64  // a time.Duration; free locks are left alone until this time
+	holdDeadline    atomic.Int64  // a time.Duration; nothing may be held after this time
+	renewFailed     atomic.Int64  // a time.Duration; when a renewal last failed, or 0
+	blamePauseUntil atomic.Int64  // a time.Duration; a loss before this time is blamed on a pause: see End.Paused
 }
 
 // newSession returns a session whose creation was requested at the time sent.
@@ -60,9 +60,8 @@ func newSession(id string, ttl, sent time.Duration) *session {
 // deadline is the hold deadline, after which nothing may be held.
 func (s *session) deadline() time.Duration { return time.Duration(s.holdDeadline.Load()) }
 
-// renewed moves the hold deadline. The server counts the TTL from when it received
-// the renewal, which is after it was sent. An answer that comes after the deadline
-// revives nothing.
+// renewed moves the hold deadline after an answered renewal. The deadline counts from when the renewal was sent, which is safe
+// because the server counts the TTL from when it received the renewal. An answer that comes after the deadline does not move it.
 func (s *session) renewed(sent, now time.Duration) {
 	if now < s.deadline() && s.ctx.Err() == nil {
 		s.holdDeadline.Store(int64(sent + s.ttl - Margin))
@@ -73,8 +72,8 @@ func (s *session) renewed(sent, now time.Duration) {
 func (s *session) renewedAt() time.Duration { return s.deadline() + Margin - s.ttl }
 
 // renewalsFail reports whether renewals fail too, while the watch has had no answer for the duration blind. A renewal that
-// failed a moment ago counts, because after an outage the watch may recover seconds later than the renewals. It counts only up
-// to twice the TTL, so that occasional failures cannot hide a broken watch for ever.
+// failed a moment ago counts, because after an outage the watch may recover seconds later than the renewals. A recent failure
+// counts only while blind is below twice the TTL, so that occasional failures cannot hide a broken watch for ever.
 func (s *session) renewalsFail(now, blind time.Duration) bool {
 	overdue := now-s.renewedAt() > min(2*longestRenewInterval, s.ttl*2/5)
 	failed := time.Duration(s.renewFailed.Load())
@@ -84,7 +83,7 @@ func (s *session) renewalsFail(now, blind time.Duration) bool {
 // joinWaitEnd is when the process stops leaving free locks alone.
 func (s *session) joinWaitEnd() time.Duration { return time.Duration(s.joinWaitUntil.Load()) }
 
-// extendJoinWait restarts the wait if a member has joined during it, so that all members begin to acquire at the same time.
+// extendJoinWait restarts the joinWait if a member has joined during it, so that all members begin to acquire at the same time.
 func (s *session) extendJoinWait(before, after *kv.State, now time.Duration) {
 	if before == nil || now >= s.joinWaitEnd() {
 		return
@@ -100,8 +99,9 @@ func (s *session) extendJoinWait(before, after *kv.State, now time.Duration) {
 // errAdoptedByOther ends our session when a second process with this name has adopted it, believing that we had ended.
 var errAdoptedByOther = cause.RemovedLock.Errorf("%w: another process has adopted it", ErrSessionLost)
 
-// adoptedByOther reports whether the member key m shows that another process has adopted s after this one. That can happen if
-// two processes with one name run in different network namespaces, where neither sees that the other is alive.
+// adoptedByOther reports whether the member key m shows that another process has adopted s after this process did. A second
+// adoption can happen if two processes with one name run in different network namespaces, where neither sees that the other is
+// alive.
 func (s *session) adoptedByOther(m kv.Member) bool {
 	latest := func(times []int64) int64 { return slices.Max(append([]int64{0}, times...)) }
 	return m.Session == s.id && latest(m.Adoptions) > latest(s.adoptions)
@@ -117,8 +117,8 @@ func (s *session) adoptedByOther(m kv.Member) bool {
 // to listen. Only the agent expires a check, so until then the session lives, unless Serf declares the host failed,
 // which takes 5 s or more.
 const (
-	// longestCheckInterval is the longest time between two refreshes. For each, the agent tells the servers nothing, but
-	// replaces a small file. ext4 writes that to the disk at once, which makes about 1 GB a day.
+	// longestCheckInterval is the longest time between two refreshes. For each refresh, the Consul agent tells the servers
+	// nothing, but replaces a small file. ext4 writes the file to the disk at once, which makes about 1 GB a day.
 	longestCheckInterval = 500 * time.Millisecond
 	// longestCheckTimeout limits one refresh, so that an agent that hangs does not delay the next one.
 	longestCheckTimeout = time.Second
@@ -126,7 +126,7 @@ const (
 	firstCheckTimeout = 5 * time.Second
 	// checkRetry is the longest pause after a failed refresh; the shortest is half of it.
 	checkRetry = 100 * time.Millisecond
-	// connectRetry replaces checkRetry while the connection is refused, which takes only microseconds to find out.
+	// connectRetry replaces checkRetry while the connection is refused, because a refused attempt costs only microseconds.
 	connectRetry = 10 * time.Millisecond
 	// expiryShows is how soon after a pause the process learns that its check has expired.
 	expiryShows = 3 * time.Second
@@ -137,7 +137,7 @@ const (
 // runSessions owns it, and changes it only between two sessions.
 type ttlCheck struct {
 	process    *Process
-	id         string // of the service and its check; empty if no check is wanted
+	id         string // the ID of the service and its check, or empty if no check is wanted
 	registered bool   // the agent may know the service
 }
 
@@ -156,9 +156,9 @@ func (c *ttlCheck) register(ctx context.Context) error {
 	return client.PassCheck(ctx, c.id, firstCheckTimeout)
 }
 
-// resume takes over the check of the previous process. It returns errCheckExpired if the check is critical, because the
-// servers are then about to end the session. It registers before it looks: that restarts the TTL and keeps the status, so the
-// check cannot expire unnoticed between the look and the refresh.
+// resume takes over the check of the previous process. It returns errCheckExpired if the check is critical, because the servers
+// are then about to end the session. It registers the service before it reads the status. Registering restarts the TTL and keeps
+// the status, so the check cannot expire unnoticed between the read and the refresh.
 func (c *ttlCheck) resume(ctx context.Context) error {
 	client := c.process.consul
 	c.registered = true
@@ -213,9 +213,12 @@ func (c *ttlCheck) refresh(s *session) {
 	}
 }
 
-// pass refreshes the check, and registers the service again in two cases. The token has changed: the agent reports the check
-// with the token of its registration, so Consul would miss an expiry once the old token is deleted. Or the agent has lost its
-// state: the session survives if the service is back before the agent next syncs with the servers.
+// pass refreshes the check. It registers the service again if *stale is set or the Consul agent does not know the check, and
+// leaves *stale set until a registration succeeds.
+//
+// The registration is stale after the token has changed. The Consul agent reports the check with the token of its registration,
+// so Consul would miss an expiry once the old token is deleted. The check is unknown after the Consul agent has lost its state.
+// The session then survives if the service is back before the agent next syncs with the servers.
 func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	err := c.process.consul.PassCheck(ctx, c.id, c.timeout())
 	if !*stale && !consul.UnknownCheck(err) {
@@ -237,8 +240,8 @@ func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	return err
 }
 
-// pause is the time until the next refresh; failing is the time since the last success. An agent that does not answer may be
-// starting, so retries are fast. If it keeps refusing, for example because of the token, they slow down again.
+// pause returns the time until the next refresh. failing is the time since the last success. A Consul agent that does not answer
+// may be starting, so retries are fast. If it keeps refusing, for example because of the token, the retries slow down again.
 func (c *ttlCheck) pause(err error, failing time.Duration) time.Duration {
 	late := failing > 2*c.process.cfg.CheckTTL
 	switch {
@@ -250,7 +253,8 @@ func (c *ttlCheck) pause(err error, failing time.Duration) time.Duration {
 	return consul.Jitter(checkRetry)
 }
 
-// deregister removes the service, unless another host's session may depend on it. Consul then removes it after its check has expired.
+// deregister removes the service from the Consul agent, unless another host's session may depend on it. A service that stays is
+// removed by Consul after its check has expired.
 func (c *ttlCheck) deregister(ctx context.Context) error {
 	if !c.registered || c.process.borrowsName() {
 		return nil

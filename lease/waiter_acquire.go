@@ -34,7 +34,7 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, m *maint
 	case changed:
 		return nil, retryNow
 	case ctx.Err() != nil:
-		// If it was acquired all the same, the end of the session releases it.
+		// If the write has acquired the lock all the same, the end of the session releases the lock.
 		return nil, idleRecheck
 	case errors.Is(err, consul.ErrConflict):
 		// Another member was faster, which the watch is about to show. Or the key is under the lock-delay of a
@@ -54,7 +54,8 @@ func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, m *maint
 	return nil, retryNow
 }
 
-// readBack returns m if a consistent read shows that the write which was sent at the time wrote has acquired the lock.
+// readBack finds out what became of an unanswered write, which was sent at the time wrote. It returns m if a consistent read
+// shows that the write has acquired the lock, and otherwise nil.
 func (w *waiter) readBack(ctx context.Context, s *session, m *maintainer, wrote time.Duration) *maintainer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -74,7 +75,8 @@ func (w *waiter) readBack(ctx context.Context, s *session, m *maintainer, wrote 
 // first. Clock skew between the hosts can only add or omit that probe.
 const vacantAfter = 5 * time.Second
 
-// newHold prepares a hold and its first record, which follows previous. It writes nothing.
+// newHold returns the maintainer of a hold that has not begun yet, with the hold's first record, which follows previous. It
+// writes nothing.
 func (w *waiter) newHold(v observed, s *session, previous kv.Record, terms *Terms) *maintainer {
 	p := w.process
 	record := previous.Next(kv.Record{
@@ -86,7 +88,7 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, terms *Term
 	record.Attaching = terms.Attaching
 	vacant := previous.Stopped() && previous.At != nil && time.Since(*previous.At) > vacantAfter
 	if previous.State == kv.RecordContested && previous.Contested.Backoff() > 0 && w.lock.AsksStrangers {
-		vacant = true // the stranger may just have left it to another machine
+		vacant = true // the stranger may just have passed the address to another machine
 	}
 	if vacant && len(record.Before) == 0 {
 		record.Before = []kv.Before{{}} // the takeover has to probe, so the address does not count as served yet
@@ -99,8 +101,8 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, terms *Term
 	return &maintainer{hold: hold, lock: &w.lock, key: key, records: records{hold: hold, current: record}}
 }
 
-// holdAdopted returns a hold if the previous process held the lock, and otherwise nil. It ignores eligibility, which only
-// decides who may acquire a lock.
+// holdAdopted returns the maintainer of an adopted hold if the previous process held the lock, and otherwise nil. It ignores
+// eligibility, which only decides who may acquire a lock.
 func (w *waiter) holdAdopted(terms *Terms) *maintainer {
 	from, ok := w.process.contenders.adoptedLock(w.lock.Name)
 	if !ok {
@@ -127,11 +129,11 @@ func continues(l kv.Lock, want *Lock) bool {
 		r.Unbound == want.Unbound && r.Service == want.Service
 }
 
-// underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and
-// its record is written while the previous owner is awaited. Any other comes from a write whose answer was lost, or from
-// another program, and is acquired again by a write of our own.
+// underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and its
+// record is written while the previous owner is awaited. Otherwise the key got our session from a write whose answer was lost,
+// or from another program, and the lock is acquired again by a write of our own.
 func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l kv.Lock, terms *Terms, ineligible error) (*maintainer, time.Duration) {
-	returned := l.Record.Hops > 0 && l.Record.At != nil // by a member that could not take it
+	returned := l.Record.Hops > 0 && l.Record.At != nil // a successor could not take the lock, and has sent it back
 	switch {
 	case ineligible == nil && w.stoleUnanswered(v, s, l):
 		return w.holdStolen(v, s, l, terms), retryNow
@@ -174,8 +176,9 @@ func (w *waiter) forward(ctx context.Context, v observed, s *session, l kv.Lock,
 	}
 }
 
-// forwardTo returns the record with which to forward a lock, and the session that gets it; empty: none. The owner still waits
-// for a ready frame with its nonce, so a third member gets the same nonce. A return to the owner needs no frames.
+// forwardTo returns the record with which to forward a lock, and the session that gets the lock, which is empty if the lock is
+// released. The owner still waits for a ready frame with its nonce, so a third member gets the same nonce. A return to the owner
+// needs no frames.
 func (w *waiter) forwardTo(v *kv.State, r kv.Record, why error) (record kv.Record, session string) {
 	sender, alive := v.Members[r.From]
 	_, contends := sender.VIPs[w.lock.Name]
@@ -198,8 +201,9 @@ func (w *waiter) forwardTo(v *kv.State, r kv.Record, why error) (record kv.Recor
 
 var errKept = cause.Kept.Wrap(cause.Outage.Errorf("kept through an outage of Consul"))
 
-// resumes reports whether the lock l is free while this process serves its address. It then acquires the lock regardless of
-// ranking, pins and drains. Any other host would interrupt the traffic, and this one can hand the address over afterwards.
+// resumes reports whether the lock l is free while this process serves its address. This process then acquires the lock
+// regardless of ranking, pins and drains. Any other host would interrupt the traffic, whereas this host can hand the address
+// over afterwards.
 func (w *waiter) resumes(l kv.Lock, terms *Terms) bool {
 	return l.Session == "" && terms.ineligible() == nil && (terms.Serving || l.AllowsKeeping(w.process.Node(), terms.Keeping))
 }
@@ -215,8 +219,8 @@ func (w *waiter) resume(ctx context.Context, v observed, s *session, l kv.Lock, 
 }
 
 const (
-	// stealRetry is the pause after an attempt that fails at once, as all do until the servers notice that their leader is
-	// dead. It has no jitter, so that the locks of one process are retried in few transactions.
+	// stealRetry is the pause after an attempt that fails at once, as all attempts do until the servers notice that their leader
+	// is dead. The pause has no jitter, so that the locks of one process are retried in few transactions.
 	stealRetry = 100 * time.Millisecond
 	// stealHoldOff is how long a stolen lock is not stolen again. The new owner has to bind the address and to be heard,
 	// and a host that hears nobody must not steal from one host after the other.
@@ -226,15 +230,15 @@ const (
 // stealAttempt describes the attempts to steal a lock at one index. All are conditional on that index, so at most one is
 // committed, however late Consul gets it.
 type stealAttempt struct {
-	at       writeID       // of the key
-	previous kv.Record     // what its record means for the next owner
-	found    time.Duration // when its holder's host was first known to be dead
+	at       writeID       // the key's index, on which all attempts are conditional
+	previous kv.Record     // the victim's record, as the next owner has to read it
+	found    time.Duration // when the holder's host was first known to be dead
 	sent     time.Duration // when the first attempt was sent
-	again    time.Duration // the earliest time for the next one
+	again    time.Duration // the earliest time for the next attempt
 }
 
-// considerSteal steals the lock l from another session if that session's host is dead, and this process is the best
-// placed of the live members or steps in for that one.
+// considerSteal steals the lock l from another session if that session's host is dead. This process must be the best placed of
+// the live members, or step in because the best placed member may be unable to steal.
 func (w *waiter) considerSteal(ctx context.Context, v observed, s *session, l kv.Lock, terms *Terms) (*maintainer, time.Duration) {
 	now := w.process.now()
 	holdOff := w.stolen.see(l.Record, now)
@@ -269,8 +273,8 @@ func (w *waiter) stepsIn(v *kv.State, terms *Terms, now time.Duration) bool {
 	return candidate
 }
 
-// steal moves the lock from a dead host's session to ours. The Client applies the timeout, so that the time in its queue
-// does not count.
+// steal moves the lock from a dead host's session to ours. It sets no timeout, because the Client does so when it sends the
+// request, and the time in the Client's queue must not count.
 func (w *waiter) steal(ctx context.Context, v observed, s *session, l kv.Lock, terms *Terms) (*maintainer, time.Duration) {
 	p := w.process
 	m := w.newHold(v, s, w.attempt.previous, terms)
@@ -306,7 +310,8 @@ func (w *waiter) steal(ctx context.Context, v observed, s *session, l kv.Lock, t
 	return nil, stealRetry
 }
 
-// stillDead reports whether the lock is still to be stolen from a session.
+// stillDead reports whether the caller still says that the host of this session is dead. A queued steal is dropped if it does
+// not.
 func (w *waiter) stillDead(session string) bool {
 	terms, _ := w.terms.Get()
 	return terms.Dead == session
@@ -334,9 +339,9 @@ func (w *waiter) holdStolen(v observed, s *session, l kv.Lock, terms *Terms) *ma
 
 // stealSighting is when this process first saw that the current holder has stolen the lock.
 type stealSighting struct {
-	session string // the holder's; empty: it has not stolen the lock
-	since   time.Time
-	at      time.Duration
+	session string        // the holder's session, or empty if the holder has not stolen the lock
+	since   time.Time     // from the record; tells two steals by one session apart
+	at      time.Duration // on the Process's clock
 }
 
 // see records r at the time now, and returns how much longer the lock must not be stolen.
