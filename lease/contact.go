@@ -65,10 +65,12 @@ func (c *contact) noteQuery(err error, now time.Duration) {
 	}
 	c.known.Err = err
 	if err == nil {
-		c.known.Answered, c.known.FailingSince = time.Now(), time.Time{}
+		c.known.Answered = time.Now()
+		c.known.FailingSince = time.Time{}
 		return
 	}
-	c.known.FailingSince, c.outage.watchFailed = cmp.Or(c.known.FailingSince, time.Now()), now
+	c.known.FailingSince = cmp.Or(c.known.FailingSince, time.Now())
+	c.outage.watchFailed = now
 }
 
 // noteWrite records the result of a transaction that was sent at the time sent or later. A committed write also shows that
@@ -165,7 +167,8 @@ func (g *gaps) observe(now time.Duration) (end, found time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if gap := now - g.last; gap > LongestGap {
-		g.end, found = now, gap
+		g.end = now
+		found = gap
 	}
 	g.last = max(g.last, now)
 	return g.end, found

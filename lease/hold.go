@@ -236,7 +236,9 @@ func (h *Hold) Tolerated(mac string) {
 // encounter completes the report of a stranger with the node that has seen the stranger, and with the times of the first and the
 // latest encounter.
 func (h *Hold) encounter(c kv.Contested, now time.Time) *kv.Contested {
-	c.By, c.Since, c.At = h.process.Node(), now, now
+	c.By = h.process.Node()
+	c.Since = now
+	c.At = now
 	if h.Contested != nil && h.Contested.MAC == c.MAC {
 		c.Since = h.Contested.Since
 	}
@@ -322,7 +324,8 @@ func transferredBy(record kv.Record, reason error) End {
 // deferTransfer is the end of a hold whose lock is transferred only in [Hold.Release], after the caller has unbound the address.
 func deferTransfer(record kv.Record, reason error) End {
 	end := transferredBy(record, reason)
-	end.Handover.At, end.deferred = wallClock(), reason
+	end.Handover.At = wallClock()
+	end.deferred = reason
 	return end
 }
 
@@ -346,7 +349,9 @@ func (s *silentOwners) set(owners []kv.Before, lasts time.Duration) {
 	now := s.process.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.owners, s.since, s.lasts = kv.PreviousOwners{Silent: owners}.Without(s.process.Node()), now, lasts
+	s.owners = kv.PreviousOwners{Silent: owners}.Without(s.process.Node())
+	s.since = now
+	s.lasts = lasts
 }
 
 // get returns the owners that may still have the address, and after what time to ask again, or 0 if time alone changes nothing.

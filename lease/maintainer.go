@@ -50,7 +50,10 @@ type maintainer struct {
 // acquired records that our write has acquired the lock at index. sent is when the request that proves the acquisition was sent,
 // and took is the duration of the write.
 func (m *maintainer) acquired(index uint64, sent, took time.Duration) *maintainer {
-	m.records.committed, m.key.written.index, m.key.seen, m.hold.Committed = true, index, max(m.key.seen, sent), took
+	m.records.committed = true
+	m.key.written.index = index
+	m.key.seen = max(m.key.seen, sent)
+	m.hold.Committed = took
 	m.hold.known.Set(sent)
 	return m
 }
@@ -85,9 +88,12 @@ func (m *maintainer) run() {
 	hold := m.hold
 	m.result = make(chan writeResult, 1)
 	m.failures = failurelog.New(m.key.log, "writing the record")
-	m.pending.timer, m.stopTimer, m.seenTimer = stoppedTimer(), stoppedTimer(), time.NewTimer(hold.session.ttl/2)
+	m.pending.timer = stoppedTimer()
+	m.stopTimer = stoppedTimer()
+	m.seenTimer = time.NewTimer(hold.session.ttl / 2)
 	defer m.close()
-	stopped, bound := m.acquireCtx.Done(), hold.bound
+	stopped := m.acquireCtx.Done()
+	bound := hold.bound
 	var prune <-chan time.Time
 	for hold.ctx.Err() == nil {
 		stack.Borrow(m.step)
@@ -97,9 +103,11 @@ func (m *maintainer) run() {
 		case <-hold.contender.news:
 		case <-m.termsChanged:
 		case <-bound:
-			bound, prune = nil, time.After(m.pruneIn())
+			bound = nil
+			prune = time.After(m.pruneIn())
 		case <-prune:
-			prune, m.mayPrune = m.silenceEnds(), true
+			prune = m.silenceEnds()
+			m.mayPrune = true
 		case <-m.pending.timer.C:
 			m.pending.due = true
 		case r := <-m.result:
@@ -126,7 +134,8 @@ func (m *maintainer) step() {
 		stateChanged = nil
 	}
 	terms, termsChanged := m.hold.contender.terms.Get()
-	m.stateChanged, m.termsChanged = stateChanged, termsChanged
+	m.stateChanged = stateChanged
+	m.termsChanged = termsChanged
 	history := m.key.written.history
 	end, over := m.key.verify(v)
 	if m.key.written.history != history && !v.Locks[m.key.name].Record.Same(m.records.current) {
@@ -149,7 +158,8 @@ func (m *maintainer) step() {
 
 // write starts the write that is due, unless one is under way.
 func (m *maintainer) write(v observed, terms *Terms) {
-	hold, r := m.hold, &m.records
+	hold := m.hold
+	r := &m.records
 	if m.writing || hold.ctx.Err() != nil {
 		return
 	}
@@ -178,7 +188,8 @@ func (m *maintainer) write(v observed, terms *Terms) {
 		m.transferPending(v, terms)
 	case !r.committed || (m.mayPrune && r.namesTooMany()) || terms.Owner != r.current.Owner || terms.Keep != (r.current.Keep != ""),
 		served && terms.Attaching != r.current.Attaching:
-		record, written := r.updated(terms.Owner), m.key.written
+		record := r.updated(terms.Owner)
+		written := m.key.written
 		if served { // before the bind, the caller may not know that the previous process has attached the address
 			record.Attaching = terms.Attaching
 		}
@@ -211,14 +222,17 @@ type writeResult struct {
 
 // onResult applies the result of the write that was under way.
 func (m *maintainer) onResult(r writeResult) {
-	m.writing, m.key.transferEnd = false, nil
+	m.writing = false
+	m.key.transferEnd = nil
 	if m.abort != nil {
 		m.abort(nil)
 		m.abort = nil
 	}
-	m.key.written.index, m.passedOver = cmp.Or(r.index, m.key.written.index), cmp.Or(r.passedOver, m.passedOver)
+	m.key.written.index = cmp.Or(r.index, m.key.written.index)
+	m.passedOver = cmp.Or(r.passedOver, m.passedOver)
 	if r.record != nil {
-		m.records.current, m.records.committed = *r.record, true
+		m.records.current = *r.record
+		m.records.committed = true
 		m.publishKeep()
 		m.hold.known.advance(r.sent)
 	}
@@ -302,7 +316,8 @@ func (m *maintainer) end(result Result) End {
 // conclude does what the end of the hold still requires in Consul, after the caller has stopped serving. Usually it transfers or
 // releases the lock.
 func (m *maintainer) conclude(ctx context.Context, result Result) End {
-	hold, end := m.hold, m.hold.Ended()
+	hold := m.hold
+	end := m.hold.Ended()
 	v, _ := hold.process.latest.Get()
 	switch end.Kind {
 	case SessionLost:

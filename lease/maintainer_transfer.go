@@ -39,7 +39,8 @@ func (m *maintainer) nextTransfer(v observed, terms *Terms) kv.Transfer {
 // standIn returns the member that serves the address without the lock ([Situation].ServedBy), if the lock should go there. A
 // stand-in that has just returned the lock is not offered it again, or the lock would go back and forth.
 func (m *maintainer) standIn(v observed, terms *Terms) (to kv.Candidate, ok bool) {
-	node, previous := m.hold.process.Node(), m.hold.Previous
+	node := m.hold.process.Node()
+	previous := m.hold.Previous
 	sentBack := previous.Hops > 0 && previous.From == node && previous.Fact == cause.Served
 	if terms.ServedBy == "" || terms.ServedBy == node || v.State == nil || m.hold.isBound() || sentBack {
 		return kv.Candidate{}, false
@@ -53,7 +54,8 @@ func (m *maintainer) standIn(v observed, terms *Terms) (to kv.Candidate, ok bool
 // which might outlast the deadline. If there is neither a successor nor a Prepare to run, the hold ends at once.
 func (m *maintainer) beginStop() {
 	terms, _ := m.hold.contender.terms.Get()
-	timeout, prepares := m.hold.process.contenders.transferTime(), m.mustPrepare(terms)
+	timeout := m.hold.process.contenders.transferTime()
+	prepares := m.mustPrepare(terms)
 	if prepares {
 		timeout += terms.PrepareTimeout
 	}
@@ -135,7 +137,10 @@ func (m *maintainer) transferAtStop(v observed) {
 		m.hold.finish(m.stopEnd())
 		return
 	}
-	reason, written, deadline, stopEnd := context.Cause(m.acquireCtx), m.key.written, m.stopDeadline, m.stopEnd()
+	reason := context.Cause(m.acquireCtx)
+	written := m.key.written
+	deadline := m.stopDeadline
+	stopEnd := m.stopEnd()
 	record := m.records.handover(to, reason)
 	m.startTransfer(record, reason, func(ctx context.Context) writeResult {
 		ctx, cancel := context.WithDeadline(ctx, deadline)
@@ -153,13 +158,15 @@ func (m *maintainer) transferAtStop(v observed) {
 // transferPending starts the transfer that is due. A transfer that has waited confirms the lock first. If Consul has lost its
 // leader meanwhile, this host would give the address up, and no other host could take it.
 func (m *maintainer) transferPending(v observed, terms *Terms) {
-	due, written := m.pending.Transfer, m.key.written
+	due := m.pending.Transfer
+	written := m.key.written
 	waited := due.Delay > 0 || m.prepared
 	record := m.records.handover(due.To, due.Reason)
 	m.pending.due = false
 	// Do not probe a successor that we passed over before. It is a candidate again only because it has written its member key
 	// since, so it is alive.
-	ask, unheard := due.To.Session != m.passedOver, m.records.updated(terms.Owner)
+	ask := due.To.Session != m.passedOver
+	unheard := m.records.updated(terms.Owner)
 	unheard.Unheard = v.Unheard(due.To.Node)
 	m.startTransfer(record, due.Reason, func(ctx context.Context) writeResult {
 		if ask && m.successorSilent(ctx, due.To) && ctx.Err() == nil {
@@ -241,7 +248,9 @@ func (m *maintainer) handOver(ctx context.Context, record kv.Record, written wri
 	if m.stopsFirst() {
 		return writeResult{end: new(deferTransfer(record, reason))}
 	}
-	end, began, log := transferredBy(record, reason), time.Now(), m.key.log
+	end := transferredBy(record, reason)
+	began := time.Now()
+	log := m.key.log
 	index, err := m.key.transfer(ctx, record, written)
 	switch {
 	case errors.Is(err, consul.ErrConflict), errors.Is(err, consul.ErrUnsent):

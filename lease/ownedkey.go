@@ -115,7 +115,8 @@ func followedCrash(r kv.Record) bool {
 // again. Renewals prove the session, not the lock, so an owner must not serve for ever while only its watch fails. If
 // renewals fail too, the hold deadline ends the hold. mayKeep says that the address may be kept through an outage.
 func (k *ownedKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over bool) {
-	ttl, now := k.session.ttl, k.process.now()
+	ttl := k.session.ttl
+	now := k.process.now()
 	switch age := now - k.seen; {
 	case age < ttl/2:
 		return ttl/2 - age, End{}, false

@@ -17,7 +17,10 @@ type records struct {
 // stolenFrom marks the record as a steal from node. If that node is alive, it can then tell the steal from an unexplained loss
 // of its lock.
 func (r *records) stolenFrom(node string) {
-	r.hold.TookFrom, r.current.TookFrom, r.current.Reason, r.current.Cause = node, node, kv.ReasonHostDead, string(cause.DeadHost)
+	r.hold.TookFrom = node
+	r.current.TookFrom = node
+	r.current.Reason = kv.ReasonHostDead
+	r.current.Cause = string(cause.DeadHost)
 	r.current.Moved = r.hold.Previous.MovedFrom(node, 0)
 }
 
@@ -32,7 +35,9 @@ func (r *records) updated(owner kv.Owner) kv.Record {
 	record := r.current
 	record.Owner = owner
 	if r.hold.isBound() {
-		record.Before, record.Silent, record.Moved = nil, r.knownSilent(), r.hold.moved
+		record.Before = nil
+		record.Silent = r.knownSilent()
+		record.Moved = r.hold.moved
 	}
 	return record
 }
@@ -62,7 +67,8 @@ func (r *records) handover(to kv.Candidate, reason error) kv.Record {
 		TTL: hold.process.cfg.SessionTTL.String(), Version: hold.process.cfg.Version, Nonce: newNonce(),
 	}, silent)
 	record.Explain(reason)
-	record.Contested, record.Keep = hold.contender.stranger.recall(hold.process.now()), r.current.Keep
+	record.Contested = hold.contender.stranger.recall(hold.process.now())
+	record.Keep = r.current.Keep
 	return record
 }
 
@@ -82,8 +88,12 @@ func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.R
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
 	if !stopping { // write it like a lock that a successor has returned, which even a drained owner accepts
-		record.State, record.From, record.Hops = kv.RecordHandover, hold.process.Node(), 1
-		record.Session, record.TTL, record.Version = hold.session.id, handover.TTL, handover.Version
+		record.State = kv.RecordHandover
+		record.From = hold.process.Node()
+		record.Hops = 1
+		record.Session = hold.session.id
+		record.TTL = handover.TTL
+		record.Version = handover.Version
 	}
 	record = handover.Next(record, handover.Orphaned().PreviousOwners().Without(hold.process.Node()))
 	record.Unheard = v.Unheard(handover.Node)
@@ -108,11 +118,13 @@ func (r *records) final(reason error, result Result) kv.Record {
 	final := own.Next(kv.Record{Node: own.Node, At: own.At, Reason: own.Reason, Cause: own.Cause, Fact: own.Fact}, previous)
 	switch {
 	case result.Contested != nil:
-		final.State, final.Contested = kv.RecordContested, hold.encounter(*result.Contested, *own.At)
+		final.State = kv.RecordContested
+		final.Contested = hold.encounter(*result.Contested, *own.At)
 	case !hold.isBound() || result.Unclean:
 		return own
 	default:
-		final.State, final.Contested = kv.RecordReleased, hold.contender.stranger.recall(hold.process.now())
+		final.State = kv.RecordReleased
+		final.Contested = hold.contender.stranger.recall(hold.process.now())
 	}
 	return final
 }

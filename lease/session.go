@@ -143,7 +143,8 @@ type ttlCheck struct {
 
 // register registers the service, and makes its check pass.
 func (c *ttlCheck) register(ctx context.Context) error {
-	client, again := c.process.consul, c.registered
+	client := c.process.consul
+	again := c.registered
 	c.registered = true
 	if err := client.Register(ctx, c.service()); err != nil {
 		return err

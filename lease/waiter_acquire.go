@@ -18,11 +18,14 @@ import (
 // refused write costs Consul as much as a committed one.
 func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, m *maintainer) (*maintainer, time.Duration) {
 	p := w.process
-	began, queued := p.now(), time.Now() // unchanged runs under a mutex, where only Go's clock may be read
-	sent, changed := began, false
+	began := p.now()
+	queued := time.Now() // the function unchanged runs under a mutex, where only Go's clock may be read
+	sent := began
+	changed := false
 	unchanged := func() bool {
 		v, _ := p.latest.Get()
-		sent, changed = began+time.Since(queued), v.Locks[w.lock.Name].Index != l.Index
+		sent = began + time.Since(queued)
+		changed = v.Locks[w.lock.Name].Index != l.Index
 		return !changed
 	}
 	index, err := p.consul.CommitIf(ctx, unchanged, p.moveLock(w.lock.Name, l.Index, "", s.id, m.records.current)...)
@@ -83,7 +86,9 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, terms *Term
 		State: kv.RecordHeld, Node: p.Node(), Owner: terms.Owner, Since: wallClock(),
 		Session: s.id, TTL: p.cfg.SessionTTL.String(), Version: p.cfg.Version, Keep: terms.keepValue(""), Moved: previous.MovedFrom("", 0),
 	}, previous.PreviousOwners())
-	record.Contested, record.Unheard, record.Unbound = w.contested, v.StillUnheard(previous.Unheard), w.lock.Unbound
+	record.Contested = w.contested
+	record.Unheard = v.StillUnheard(previous.Unheard)
+	record.Unbound = w.lock.Unbound
 	record.Service = w.lock.Service
 	record.Attaching = terms.Attaching
 	vacant := previous.Stopped() && previous.At != nil && time.Since(*previous.At) > vacantAfter
@@ -111,12 +116,15 @@ func (w *waiter) holdAdopted(terms *Terms) *maintainer {
 	l := from.keys.Locks[w.lock.Name]
 	w.remember(l)
 	m := w.newHold(from.keys, from.session, unlessRestored(from.keys.State, l.Record, l.Index), terms)
-	m.key.written.index, m.hold.Inherited = l.Index, true
+	m.key.written.index = l.Index
+	m.hold.Inherited = true
 	m.hold.Busy = from.keys.Busy(w.lock.Name, w.process.Node())
 	m.hold.known.Set(from.keys.proved)
 	if continues(l, &w.lock) {
-		m.hold.Continued, m.hold.silent.began = true, l.Index
-		m.records.current, m.records.committed = l.Record, true
+		m.hold.Continued = true
+		m.hold.silent.began = l.Index
+		m.records.current = l.Record
+		m.records.committed = true
 		m.records.current.Version = w.process.cfg.Version
 	}
 	return m
@@ -195,7 +203,9 @@ func (w *waiter) forwardTo(v *kv.State, r kv.Record, why error) (record kv.Recor
 	if !ok {
 		return r.Unserved(), ""
 	}
-	r.Node, r.Session, r.Hops = to.Node, to.Session, r.Hops+1
+	r.Node = to.Node
+	r.Session = to.Session
+	r.Hops++
 	return r, to.Session
 }
 
@@ -329,8 +339,11 @@ func (w *waiter) stoleUnanswered(v observed, s *session, l kv.Lock) bool {
 func (w *waiter) holdStolen(v observed, s *session, l kv.Lock, terms *Terms) *maintainer {
 	a := w.attempt
 	m := w.newHold(v, s, a.previous, terms)
-	m.records.current, m.records.committed, m.key.written.index = l.Record, true, l.Index
-	m.hold.TookFrom, m.hold.Committed = l.Record.TookFrom, w.process.now()-a.sent
+	m.records.current = l.Record
+	m.records.committed = true
+	m.key.written.index = l.Index
+	m.hold.TookFrom = l.Record.TookFrom
+	m.hold.Committed = w.process.now() - a.sent
 	m.hold.known.Set(v.known)
 	w.process.outrankVictim(terms.Group)
 	w.log.Warn("lock taken from a host that does not answer, confirmed late", "node", m.hold.TookFrom)

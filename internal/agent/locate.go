@@ -194,7 +194,8 @@ func (a *agent) relocateAfter(d time.Duration) {
 // relocate finds the interface of each address again, after links or the host's own addresses have changed. A VIP
 // never changes its link: it releases the address and is replaced, as in a reload.
 func (a *agent) relocate() {
-	a.relocateDue, a.pools.network = nil, nil
+	a.relocateDue = nil
+	a.pools.network = nil
 	l, failed := a.newLocator()
 	if failed == nil {
 		failed = l.relocateAll()

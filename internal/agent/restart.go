@@ -67,7 +67,8 @@ func (a *agent) beginRestart(r Restart) {
 	var leaving []chan struct{}
 	for _, s := range a.slots {
 		if s.ending {
-			s.next, leaving = nil, append(leaving, s.ended)
+			s.next = nil
+			leaving = append(leaving, s.ended)
 		} else {
 			staying = append(staying, s.vip)
 			s.vip.Refresh() // so that the next process has all of dead_man
@@ -136,7 +137,8 @@ func (a *agent) prepareRestart(ctx context.Context, vips []*vip.VIP, obstacle er
 	}
 	finished := finishing.Err() == nil && a.hooks.AwaitIdle(finishing)
 
-	patience, keeps := restartStall, slices.ContainsFunc(serving(vips), func(v *vip.VIP) bool { return v.Config().OnOutage.Keeps() })
+	patience := restartStall
+	keeps := slices.ContainsFunc(serving(vips), func(v *vip.VIP) bool { return v.Config().OnOutage.Keeps() })
 	if outage, _ := a.member.Outage(); outage && keeps && a.cache.saver != nil {
 		patience = restartStep // the saved state will do
 	}

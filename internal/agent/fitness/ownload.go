@@ -35,7 +35,10 @@ func (l *ownLoad) arrived(forWarning bool, now time.Time) {
 }
 
 // inherited notes that the previous process was busy, so that a restart does not send the address round the hosts again.
-func (l *ownLoad) inherited(now time.Time) { l.sentBack, l.passing = true, now }
+func (l *ownLoad) inherited(now time.Time) {
+	l.sentBack = true
+	l.passing = now
+}
 
 // left notes that this host has given the address up, and whether a warning was the reason.
 func (l *ownLoad) left(forWarning bool, now time.Time) {

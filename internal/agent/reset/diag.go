@@ -111,7 +111,11 @@ func explain(err error, absent unix.Errno, option string) error {
 
 // filter returns the filter for sockets with an address at one end. An IPv4 address also matches its IPv4-mapped form.
 func filter(op uint8, addr netip.Addr) []byte {
-	const sizeofOp, sizeofCondition, anyPort = 4, 8, 0xffffffff
+	const (
+		sizeofOp        = 4
+		sizeofCondition = 8
+		anyPort         = 0xffffffff
+	)
 	size := uint8(sizeofOp + sizeofCondition + addr.BitLen()/8)
 	// A jump to the end of the program accepts the socket, and a jump beyond it rejects it.
 	code := binary.NativeEndian.AppendUint16([]byte{op, size}, uint16(size+sizeofOp))

@@ -39,7 +39,9 @@ func (k *Kernel) Prompt(ctx context.Context, conns []Conn) error {
 	defer unix.Close(fd)
 	// Most peers need only the first ACK, so all get that before any gets the second. This host's firewall may refuse
 	// the invalid ones, so a connection has failed only if none was sent.
-	seq, ack, sent := rand.Uint32(), rand.Uint32(), make(map[Conn]bool, len(conns))
+	seq := rand.Uint32()
+	ack := rand.Uint32()
+	sent := make(map[Conn]bool, len(conns))
 	for _, half := range halves {
 		err = k.each(ctx, conns, func(c Conn) error {
 			to, from := c.route()
@@ -65,7 +67,8 @@ func (k *Kernel) PromptClients(ctx context.Context, addr netip.Addr) (int, error
 	// A connection from the address itself was opened after the bind.
 	conns = slices.DeleteFunc(conns, func(c Conn) bool { return c.Local.Addr() == addr })
 	for i, c := range conns {
-		conns[i].Local, conns[i].Peer = c.Peer, c.Local
+		conns[i].Local = c.Peer
+		conns[i].Peer = c.Local
 	}
 	if len(conns) > 0 && addr.Is6() {
 		err = netif.ForgetRoutes()
@@ -82,9 +85,11 @@ func openRaw(like netip.Addr) (fd int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	level, transparent := unix.SOL_IPV6, unix.IPV6_TRANSPARENT
+	level := unix.SOL_IPV6
+	transparent := unix.IPV6_TRANSPARENT
 	if like.Is4() {
-		level, transparent = unix.SOL_IP, unix.IP_TRANSPARENT
+		level = unix.SOL_IP
+		transparent = unix.IP_TRANSPARENT
 	}
 	if err := unix.SetsockoptInt(fd, level, transparent, 1); err != nil {
 		unix.Close(fd)
@@ -97,7 +102,8 @@ func openRaw(like netip.Addr) (fd int, err error) {
 // route returns the destination, and a control message with the source and the interface. The kernel does not
 // read the packet's header to route it, and rules may depend on the source.
 func (c Conn) route() (to unix.Sockaddr, from []byte) {
-	local, peer := c.Local.Addr(), c.Peer.Addr()
+	local := c.Local.Addr()
+	peer := c.Peer.Addr()
 	if local.Is4() {
 		return &unix.SockaddrInet4{Addr: peer.As4()}, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: local.As4(), Ifindex: int32(c.id.Interface)})
 	}
@@ -106,14 +112,19 @@ func (c Conn) route() (to unix.Sockaddr, from []byte) {
 
 // packet returns an IP packet with a bare ACK. The kernel fills in the length and the checksum of an IPv4 header.
 func packet(from, to netip.AddrPort, seq, ack uint32) []byte {
-	const hopLimit, sizeofTCP, flagACK = 64, 20, 0x10
+	const (
+		hopLimit  = 64
+		sizeofTCP = 20
+		flagACK   = 0x10
+	)
 	addrs := append(from.Addr().AsSlice(), to.Addr().AsSlice()...)
 	tcp := make([]byte, sizeofTCP)
 	binary.BigEndian.PutUint16(tcp[0:], from.Port())
 	binary.BigEndian.PutUint16(tcp[2:], to.Port())
 	binary.BigEndian.PutUint32(tcp[4:], seq)
 	binary.BigEndian.PutUint32(tcp[8:], ack)
-	tcp[12], tcp[13] = sizeofTCP/4<<4, flagACK
+	tcp[12] = sizeofTCP / 4 << 4
+	tcp[13] = flagACK
 	binary.BigEndian.PutUint16(tcp[14:], 0xffff) // the window; 0 would stall a peer that accepts the segment
 	// The pseudo-headers of both families have the same sum.
 	binary.BigEndian.PutUint16(tcp[16:], checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, sizeofTCP}, tcp)))

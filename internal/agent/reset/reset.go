@@ -58,7 +58,8 @@ func (k *Kernel) each(ctx context.Context, conns []Conn, do func(Conn) error) er
 				return ctx.Err()
 			}
 			if err := do(c); err != nil {
-				first, failed = cmp.Or(first, err), failed+1
+				first = cmp.Or(first, err)
+				failed++
 			}
 		}
 	}

@@ -156,7 +156,9 @@ type resetter struct {
 func (r *resetter) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	waiting, stopWaiting := context.WithCancel(ctx)
-	r.unbound, r.cancel, r.stopWaiting = time.Now(), cancel, stopWaiting
+	r.unbound = time.Now()
+	r.cancel = cancel
+	r.stopWaiting = stopWaiting
 	r.done.Go(func() {
 		defer r.listener.Close()
 		r.run(ctx, waiting)
@@ -207,7 +209,8 @@ func (r *resetter) resetPaced(ctx, waiting context.Context, batches [][]Conn) (e
 // byNeighbors divides connections into batches that each have at most neighbors peers in the subnets. The first batch also has
 // the peers behind a router, which all share the router's MAC.
 func byNeighbors(conns []Conn, subnets []netip.Prefix, neighbors int) [][]Conn {
-	batches, batchOf := [][]Conn{nil}, map[netip.Addr]int{}
+	batches := [][]Conn{nil}
+	batchOf := map[netip.Addr]int{}
 	for _, c := range conns {
 		peer := c.Peer.Addr()
 		i, known := batchOf[peer]

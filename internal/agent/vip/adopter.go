@@ -97,10 +97,12 @@ func (a *adopter) keep() bool {
 	v.election.mayBind <- struct{}{}
 	defer func() { <-v.election.mayBind }()
 	keys, _ := v.env.locks.State()
-	k, record := &keeper{owner: newOwner(v, a.binding, nil), adopted: true}, keys.Locks[v.state.vip].Record
+	k := &keeper{owner: newOwner(v, a.binding, nil), adopted: true}
+	record := keys.Locks[v.state.vip].Record
 	for _, b := range record.PreviousOwners().All() {
 		if b.Node == v.env.locks.Node() && k.nonce == "" {
-			k.nonce, k.rivals.silent = b.Keep, record.Silent
+			k.nonce = b.Keep
+			k.rivals.silent = record.Silent
 		}
 	}
 	a.kept = !k.check(v.election.mode(), keys).done() && a.adopt(binding.KeepPermit(v.Config().DeadMan))

@@ -129,7 +129,8 @@ func (v *VIP) serveUnbound(ctx context.Context, s *succession) outcome {
 		v.events.acquired(s, freed{}, "lock acquired")
 	}
 	<-ctx.Done()
-	end, o := s.lock.Ended(), outcome{how: holdEnded}
+	end := s.lock.Ended()
+	o := outcome{how: holdEnded}
 	v.become(possession{presence: absent})
 	v.state.enter(stateReleasing, end.Reason.Error())
 	v.events.left(o, end, unbinding{paused: !s.lock.Certain()})

@@ -128,7 +128,8 @@ type victim struct {
 func victimOf(held *lease.Acquisition, owner kv.Owner, d *hostwatch.Dead) *victim {
 	n := &victim{node: held.TookFrom, host: peer.Station(owner)}
 	if d != nil && d.Session == held.Previous.Session {
-		n.dead, n.missSuffices = *d, len(held.Before) == 1 && len(n.host.MACs) > 0
+		n.dead = *d
+		n.missSuffices = len(held.Before) == 1 && len(n.host.MACs) > 0
 	}
 	return n
 }
@@ -180,11 +181,13 @@ const (
 // decide returns who may still have the address, and what evidence the takeover needs before it binds. r says whether the owner
 // that hands over has released the address. decide reads only its arguments.
 func decide(f takeoverFacts, r releaseKind) (d decision) {
-	d.owners, d.silent = f.before, f.previous.Silent
+	d.owners = f.before
+	d.silent = f.previous.Silent
 	switch {
 	case r == releasedEarly: // a silent owner may be back, and be the only host with the address
 		recent, lapsed := split(f.otherSilent(), isRecent)
-		d.owners, d.silent = append(f.others(), recent...), lapsed
+		d.owners = append(f.others(), recent...)
+		d.silent = lapsed
 	case r == releasedOnReady:
 		d.owners = f.others()
 	case !f.askedAll && slices.ContainsFunc(f.previous.Silent, f.mayStillKeep):

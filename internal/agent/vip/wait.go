@@ -192,7 +192,8 @@ func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first 
 	w.last = reason
 	switch {
 	case reason == "":
-		w.since, w.logged = time.Time{}, nil
+		w.since = time.Time{}
+		w.logged = nil
 		w.shown.Store(nil)
 		return 0, false
 	case w.since.IsZero():
@@ -250,7 +251,8 @@ func (w *strangerWatch) forget() (changed bool) {
 		return false
 	}
 	w.answers.Close()
-	w.answers, changed = nil, w.err() != nil
+	w.answers = nil
+	changed = w.err() != nil
 	w.found.Set(nil)
 	return changed
 }
