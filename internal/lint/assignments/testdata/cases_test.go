@@ -1,0 +1,3 @@
+package cases
+
+var left, out = 1, 2
