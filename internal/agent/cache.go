@@ -49,11 +49,12 @@ func (m *cachedMember) State() (*kv.State, <-chan struct{}) {
 	return keys, changed
 }
 
-// awaitConsul waits for keys that are not the saved ones. It returns nil if ctx ends first.
+// awaitConsul waits until Consul has sent both the keys and this host's name, and returns the keys, which are never the saved ones.
+// It returns nil if ctx ends first. If the keys come before the name, the wait ends at Consul's next answer to the watch.
 func (m *cachedMember) awaitConsul(ctx context.Context) *kv.State {
 	for {
 		keys, changed := m.member.State()
-		if keys != nil {
+		if keys != nil && m.member.Node() != "" {
 			return keys
 		}
 		select {

@@ -74,6 +74,30 @@ func TestStandbyWaitsForConsulBesideAnUnboundAddress(t *testing.T) {
 	})
 }
 
+// The keys and the host's name come from two requests to Consul, which may be answered in either order.
+func TestStandbyWaitsForTheHostsName(t *testing.T) {
+	for name, test := range map[string]struct {
+		keys *kv.State
+		want []string
+	}{
+		"it holds the unbound address": {keys: keysWithLock("10.0.0.2", "h1", "s")},
+		"the unbound address is free":  {keys: keysWithLock("10.0.0.2", "h2", ""), want: []string{"standby 10.0.0.1 eth0: started"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			keysComeFirst := func(h *fakeHost) {
+				h.nameless.Store(true)
+				h.keys.Set(test.keys)
+			}
+			runFakeHost(t, fixture.Config(t, standbyHook, "10.0.0.1", "10.0.0.2 bind = false"), keysComeFirst, func(h *fakeHost) {
+				h.nameless.Store(false)
+				h.keys.Set(test.keys)
+				synctest.Wait()
+				assert.Equal(t, test.want, h.hooks.Texts())
+			})
+		})
+	}
+}
+
 func TestNoStandbyAtAReload(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		h.reload <- fixture.Config(t, standbyHook, "10.0.0.1", "10.0.0.2")
