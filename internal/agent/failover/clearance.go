@@ -42,12 +42,12 @@ type Clearance struct {
 
 	elector       *Elector
 	messenger     messenger
-	previous      []announcer.Host           // the previous owners; the takeover waits for their release itself
+	previous      []announcer.Host           // the previous owners, whose release the takeover's proof awaits
 	handover      bool                       // the previous owner has transferred the lock
 	found         station                    // the latest stand-in found; its claims count even if its signals get lost
 	serving       station                    // the latest "serving" signal; zero if a member has stopped since
 	stopped       station                    // the latest member that has signalled that it has stopped
-	waited        bool                       // the holder has waited once, so a claimant's agent has had time to signal
+	waited        bool                       // AwaitClearance has waited once, so a claiming host's agent had time to signal
 	searchedAt    time.Time                  // when the search began that found no stand-in
 	blocks        func(announcer.Claim) bool // Takeover.Blocks; nil once the clearance is granted
 	signals       link.SignalListener
@@ -123,16 +123,18 @@ func (c *Clearance) Valid() bool {
 	return c.elector.cluster.Now()-time.Duration(c.signalledAt.Load()) < holderValid && c.Context.Err() == nil
 }
 
-// Recheck looks for a stand-in again if the address may have been free for some time, and ends the clearance if it finds a
-// stand-in. This host's signals may have been lost meanwhile, and a switch may have hidden the stand-in from the proof's
-// broadcasts.
+// Recheck looks for a stand-in again, and ends the clearance if it finds one. It does nothing unless holderInterval has passed
+// since both the last search and freeSince, the time from which the address may have been free. A member may have stood in
+// meanwhile, because this host's signals may have been lost. The takeover's proof may have missed that member, because a switch
+// may keep the proof's broadcasts from it.
 func (c *Clearance) Recheck(freeSince time.Time) {
 	if time.Since(later(freeSince, c.searchedAt)) < holderInterval {
 		return
 	}
 	c.stopRepeating()
 	c.running.Wait()
-	c.messenger.onlyUnicast = true // a switch may answer a broadcast, and after the proof its answer would pass for a claim
+	// Send no broadcast. A switch may answer it in a dead host's name, and after the proof that would pass for a real claim.
+	c.messenger.onlyUnicast = true
 	if !c.Valid() {
 		c.cancel()
 	} else if _, served := c.findStandIn(); served {
@@ -344,7 +346,8 @@ func (c *Clearance) repeat(ctx context.Context) {
 	cluster := c.elector.cluster
 	since := time.Now()
 	for asked := cluster.Now(); clock.Sleep(ctx, holderInterval); {
-		_, served := c.readFrames(since, false) // a switch may answer the broadcasts of the proof
+		// Ignore claims that a switch may have sent, because it may answer the broadcasts of the takeover's proof.
+		_, served := c.readFrames(since, false)
 		if continues, _ := c.signalHolding(); served || !continues {
 			c.cancel()
 			return

@@ -31,8 +31,8 @@ const (
 	// more than periodicRate frames a second.
 	interval     = time.Second
 	periodicRate = 200
-	// bidFrames is how many frames all bids of a process may send in one round, and so limits how many addresses bid at a time.
-	// More frames would queue, and the binds would miss bindWithin.
+	// bidFrames limits how many addresses of a process bid at a time: one signal of each of their bids may take this many frames
+	// in all. More frames would queue, and the binds would miss bindWithin.
 	bidFrames = 48
 )
 
@@ -53,8 +53,8 @@ type Cluster struct {
 	electors map[string]*Elector
 }
 
-// leaderCheck is the result of a request that tests whether Consul's leader answers in time. A late request is repeated until
-// the leader answers it.
+// leaderCheck is the result of a request that tests whether Consul's leader answers in time. If the answer is late, this process
+// goes on asking until the leader answers.
 type leaderCheck struct {
 	late   bool
 	sentAt time.Duration
@@ -140,7 +140,8 @@ func (c *Cluster) CheckSize() {
 	}
 }
 
-// Recall says that [Locks].State is about to return keys that a previous process has saved.
+// Recall notes that keys come from the file that a previous process has saved, and not from Consul. The agent calls Recall when
+// it starts without Consul, before [Locks].State returns these keys.
 func (c *Cluster) Recall(keys *kv.State) { c.savedKeys.Store(keys) }
 
 // recalled reports whether keys are the saved keys that were passed to Recall. If so, Consul has never answered this process.

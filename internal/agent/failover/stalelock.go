@@ -75,7 +75,9 @@ func (e *Elector) stepStaleLock(ctx context.Context, keys *kv.State, s LocalStat
 func (e *Elector) freeLock(ctx context.Context, keys *kv.State) {
 	ctx, cancel := context.WithTimeout(ctx, e.proofTimeout())
 	defer cancel()
-	holder := keys.Locks[e.name].Record.Node // the signal may have been a stand-in's, while the holder still serves
+	// The proof covers the lock's holder too, because the signal that began the watch may have come from a stand-in, while the
+	// holder still serves.
+	holder := keys.Locks[e.name].Record.Node
 	if !e.proveWhileStale(ctx, e.staleLock.owner.node, holder) {
 		return
 	}

@@ -33,7 +33,7 @@ type exclusions struct {
 type wireWatch struct {
 	begun     bool // this host follows the owner on the segment, instead of in the keys
 	claimants claimants
-	backoff   time.Duration // the pause after the latest bind that took too long
+	backoff   time.Duration // the pause in bidding after this host last won a bid, but failed to bind in time
 	// This host has had a veto in this outage, so it makes no offer. The owner may not know of the veto, and would leave in
 	// vain.
 	everVetoed bool
@@ -42,7 +42,7 @@ type wireWatch struct {
 // A vacancy is a time in which the address seems to have no owner. It begins with a poll or a loss.
 type vacancy struct {
 	polledAt    time.Time // when this host polled the address; zero if it has not
-	silentSince time.Time // since when an unknown owner is silent; zero if this host could not hear all that time
+	silentSince time.Time // since when the address is silent, if its owner is unknown; zero if this host may have been deaf
 	loss        Loss      // zero while the address may still be served
 	lossSeenAt  time.Time
 	vetoesUntil time.Time     // until when this host waits for vetoes, unless the cause of the loss becomes known
