@@ -94,7 +94,8 @@ func (ls *probeListeners) deliver(m message) {
 	case kindProbe:
 		all := ls.byAddr.of(m.Target)
 		if len(all) == 0 || m.Nonce != (Nonce{}) && ls.own.mayBeOwn(m.MAC) {
-			// A switch may reflect this host's own ready frame. That would pass for released, which has the same nonce.
+			// Drop a probe that has a nonce and comes from this host. A switch may reflect this host's own ready frame, which
+			// would pass for the owner's released frame, because both have the same nonce.
 			return
 		}
 		for _, l := range all {

@@ -18,7 +18,7 @@ const maxHeard = 4096
 type heard struct {
 	mu        pollingMutex // guards all following fields
 	last      map[mac48]time.Time
-	forgotten time.Time // the latest time that was dropped from last when the map was full
+	forgotten time.Time // a full map is emptied; this is when the newest of the frames that it held was received
 }
 
 // add records a frame from mac.

@@ -159,7 +159,7 @@ func (s *lossSampler) count(asked time.Time, sent bool) {
 	case !s.neighbor.lastSeen().Before(asked):
 		s.missed = 0
 		s.neighbors.losses.add(mac, false, asked)
-	case !sent, !s.neighbors.receiver.idle(): // an answer may wait unread
+	case !sent, !s.neighbors.receiver.idle(): // no loss if the request was not sent, or its answer may wait unread
 	case s.missed < maxMissed:
 		s.missed++
 		s.neighbors.losses.add(mac, true, asked)

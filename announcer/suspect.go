@@ -24,24 +24,25 @@ const (
 	unlisted                    // it claimed the address during the proof, or a switch did in its name
 )
 
-// A suspect probes one station that may have the address, and reports to the judge. Each has a goroutine.
+// A suspect probes one station that may have the address, and reports to the evidence.Judge of its proof. Each suspect has a
+// goroutine.
 type suspect struct {
 	proof    *proof
 	kind     suspectKind
 	host     Host      // without the MACs of this host; if no MAC remains, the station is unknown
 	neighbor *neighbor // nil if the station cannot be asked for its own address
 	pinger   *pinger
-	news     latest.Wake // wakes the goroutine when a claim may have erased the evidence
+	news     latest.Wake // wakes the goroutine of a resting suspect when a claim may mean that it is not cleared after all
 
 	// Guarded by proof.mu.
 	facts      *evidence.Suspect
-	wait       ProofWait // after its last round
+	wait       ProofWait // what the proof still needed from this station after its last round
 	hadAddress bool      // the station is a previous owner, or has itself answered for the address
 	resting    bool      // the station is cleared, and is not probed while the proof waits for other suspects
 
 	// The goroutine of the suspect owns all following fields.
 	witnesses *witnesses
-	progress  evidence.Progress // after its last round
+	progress  evidence.Progress // how far the evidence against the station had come after its last round
 	rounds    roundHistory
 }
 
@@ -95,7 +96,9 @@ func (s *suspect) follow(ctx context.Context) error {
 	// Under max_arp_rate the first round may wait long for its frames. Ping now, while the owner may still have the address.
 	if !s.pinger.off && p.capped() {
 		s.awaitPingsEnd(ctx, time.Now().Add(2*steadyAfter))
-		s.pinger.unanswered = false // pings that end before the first probe must not count as a false alarm
+		// If the answers to these pings have stopped, that must not count as a false alarm (see maxFalseAlarms), because no
+		// probe has been sent yet.
+		s.pinger.unanswered = false
 	}
 	for ctx.Err() == nil {
 		if err := s.round(ctx); err != nil {
@@ -136,7 +139,8 @@ func (s *suspect) report() (cleared bool) {
 		trusted := n.trustedFrom()
 		needed := s.neededAnswers()
 		if !s.reached(own.flushed) {
-			// A source filter may have dropped the probe, so the answer only shows that the station lives.
+			// A source filter may have dropped the probe for the floating address. So the station's answer for its own address
+			// only shows that it lives, and not that it has let go.
 			own.flushed = time.Time{}
 		}
 		p.locked(func() {
@@ -268,7 +272,8 @@ const (
 	// silent.
 	witnessDelay = 2 * time.Millisecond
 
-	// An unknown station may have the address too, so one round in broadcastRounds is also broadcast. Inconclusive rounds do not count.
+	// A station other than the suspects may have the address too, so one round in broadcastRounds also sends a broadcast probe.
+	// Rounds that add no evidence do not count.
 	broadcastRounds = 4
 
 	// recheckBurst is how many broadcasts each round sends, minRound apart, with [ProofConfig.Recheck].
@@ -413,7 +418,7 @@ func (s *suspect) probe(ctx context.Context, res pace.Reservation) error {
 	return err
 }
 
-// rank returns the rank of the probes at the pacer.
+// rank returns the priority of this suspect's probes among the frames that wait to be sent. The lowest rank goes first.
 func (s *suspect) rank() int {
 	if s.rounds.hasAddress {
 		return ownedRank
@@ -573,9 +578,10 @@ func (r *roundHistory) add(f finding, lost int) {
 	}
 }
 
-// spacing returns the time from a silent round to the next. It spreads the missing probes over the time that is left, and
-// backs off while rounds are inconclusive. Under a budget all probes but the last two go at once, before other proofs take the
-// frames.
+// spacing returns the time from a round without an answer to the next round. missing is how many more unanswered probes the
+// proof needs, and left is the time until the last two of them may be sent. spacing spreads the probes over that time, and
+// backs off while rounds are inconclusive. Under a budget (capped) all probes but the last two go at once, before other proofs
+// take the frames.
 func (r *roundHistory) spacing(missing int, left time.Duration, capped bool) time.Duration {
 	backoff := min(time.Duration(r.fruitless)*answerWindow, maxRound)
 	switch {
@@ -615,14 +621,15 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 		s.awaitPingsEnd(ctx, began.Add(max(ownedPause, leastPings*s.ownedSpacing())))
 	case p.capped() && p.strangerAnswers():
 		_ = sleepUntil(ctx, began.Add(cappedStrangerPause), nil)
-	case !s.rounds.silent(): // the station has answered, so only the spacing below applies
-	case lack.Probes > 0: // the silence needs more probes
+	case !s.rounds.silent(): // the station has answered, so the only wait is that of s.space
+	case lack.Probes > 0: // the station is silent, and more probes must go unanswered before it is cleared
 		s.rest(ctx, began.Add(s.rounds.spacing(lack.Probes, until.Sub(began), p.capped())))
-	// All probes are sent. A further probe would use the budget, or make a switch answer again.
+	// Enough probes went unanswered, and only time is still lacking. A further probe would use the budget, or would be a
+	// broadcast that a switch answers again.
 	case p.capped(), s.unknown() && claimed:
 		s.rest(ctx, until)
 		s.reportAll(ctx)
-	default: // all probes are sent, but one more at the end finds a host that has stalled for longer than assumed
+	default: // enough probes went unanswered, but one more at the end finds a host that has stalled for longer than assumed
 		s.rest(ctx, until.Add(-answerWindow))
 	}
 	s.space(ctx, began)
@@ -670,7 +677,7 @@ func (s *suspect) rest(ctx context.Context, until time.Time) {
 		_, replied = s.neighbor.replied.Get()
 	}
 	if deadline := s.proof.deadline; s.rounds.fruitless > 0 && s.rounds.began.Before(deadline) && deadline.Before(until) {
-		until = deadline // no witness has answered, but a round after the deadline counts without one
+		until = deadline // no witness has answered, but from the proof's deadline on a silent round counts without a witness
 	}
 	if time.Now().Before(until) && !s.answeredSince(s.rounds.began) {
 		s.awaitAnswer(ctx, replied, until)

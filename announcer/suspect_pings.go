@@ -100,7 +100,8 @@ func (g *pinger) dropped() bool { return g.off || g.falseAlarms >= maxFalseAlarm
 func (g *pinger) owned(now time.Time) {
 	switch {
 	case g.unanswered && g.last.Sub(g.steady) >= ownedPause:
-		// Pings had worked for long, so this loss is chance, and does not add to earlier false alarms.
+		// The pings had been answered for a long time, so this false alarm is due to chance, and is not added to the earlier
+		// ones.
 		g.falseAlarms = max(g.falseAlarms, 1)
 		g.steady = now
 	case g.unanswered:
@@ -121,8 +122,8 @@ const (
 	pingsAnswer      // the address still answers pings
 )
 
-// hint returns what the pings suggest about the address. It counts the answers since the last wait, because each round pings
-// the address too.
+// hint returns what the pings suggest about the address. It looks at the answers since suspect.awaitPingsEnd last returned.
+// Such answers can come because each round pings the address too.
 func (g *pinger) hint() hint {
 	switch since := g.count() - g.seen; {
 	case since >= contradictions:

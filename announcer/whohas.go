@@ -123,7 +123,7 @@ func (c *whoHas) record(claim Claim) {
 		at = c.asked[mac48(frame.Broadcast)]
 	}
 	if claim.Received.Before(at) {
-		return // it answers an earlier probe
+		return // the claim arrived before the latest probe was sent, so it answers an earlier probe
 	}
 	delay := claim.Received.Sub(at)
 	for i, known := range c.answers {
