@@ -31,7 +31,8 @@ type KernelAddress interface {
 	Unbind() error
 }
 
-// A Binder makes the addresses of one process, which share the kernel and the quiet period. It is safe for concurrent use.
+// A Binder makes the addresses of one process. They share the kernel, and the pause in their refreshes that follows each bind
+// (see [quietPeriod]). It is safe for concurrent use.
 type Binder struct {
 	kernel Kernel
 	quiet  quietPeriod

@@ -11,8 +11,8 @@ import (
 const RefreshInterval = time.Second
 
 const (
-	// quietEnds is how long after a bind its quiet period ends. The period begins late, so that hooks can finish their changes
-	// to addresses and routes first.
+	// quietEnds is how long after a bind its [quietPeriod] ends, in which no address is refreshed. The period begins some seconds
+	// after the bind, so that hooks can finish their changes to addresses and routes first.
 	quietEnds = 4 * time.Second
 	// quietLasts is the length of the quiet period. It is also the most by which a lifetime exceeds dead_man.
 	quietLasts = 2 * time.Second
@@ -47,9 +47,10 @@ func refreshLifetime(deadMan, sessionTTL, endsIn time.Duration) time.Duration {
 	return deadMan + max(min(endsIn, quietLasts, sessionTTL-lease.Margin-deadMan), 0).Truncate(RefreshInterval)
 }
 
-// SkipsRefresh reports whether the periodic refresh that is due at the time now is left out for the quiet period. A refresh is left
-// out only if as much lifetime remains after untilNext as would without a quiet period. So an owner near its hold deadline skips
-// nothing.
+// SkipsRefresh reports whether the periodic refresh that is due at the time now is left out, because it falls into the
+// [quietPeriod]. untilNext is the time until the following refresh. A refresh is left out only if the address will have as much
+// lifetime left at the following refresh as it would without a quiet period. So an owner near its hold deadline, whose lifetimes
+// are short, skips nothing.
 func (a *Address) SkipsRefresh(deadMan, now, untilNext time.Duration) bool {
 	return skipsRefresh(deadMan, a.Expiry()-now-untilNext, a.quiet.endsIn(now))
 }

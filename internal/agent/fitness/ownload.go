@@ -3,10 +3,11 @@ package fitness
 import "time"
 
 const (
-	// calmTime is how long the service's checks must pass on the owner to show that the service bears the address's load.
+	// calmTime is how long the required checks must pass on the owner to show that the service behind the address bears the load of
+	// the address's clients.
 	calmTime = time.Minute
-	// roundTime is how long an address may be away from this host and still count as going round the hosts for its load. The time
-	// is enough for ten other hosts.
+	// roundTime is how soon an address that this host gave up for a warning must come back, to count as having gone from host to
+	// host because its load causes a warning on each. The time is enough for ten other hosts.
 	roundTime = 10 * calmTime
 )
 
@@ -18,7 +19,7 @@ const (
 // such as a restart.
 type ownLoad struct {
 	leftAt   time.Time // when this host gave the address up for an early warning; zero if it left for another reason
-	sentBack bool      // the address has returned for another host's warning, and the service has not been calm since
+	sentBack bool      // the address has returned for another host's warning, and every warning here since then was early
 	warns    bool      // the latest result of the checks has a warning
 	early    bool      // the latest warning of this ownership is early
 	passing  time.Time // since when the service has had the address and no warning
@@ -34,7 +35,8 @@ func (l *ownLoad) arrived(forWarning bool, now time.Time) {
 	l.passing = now
 }
 
-// inherited notes that the previous process was busy, so that a restart does not send the address round the hosts again.
+// inherited notes that this host was busy (see [ownLoad]) when the previous process ended. Otherwise a restart would make the
+// address go from host to host for its warning again.
 func (l *ownLoad) inherited(now time.Time) {
 	l.sentBack = true
 	l.passing = now

@@ -85,7 +85,8 @@ func (t *Tracker) Unable() error {
 	return withMeaning(cmp.Or(t.in.Link.Unusable(), t.foreign, t.backOffReason, t.checks.Unknown))
 }
 
-// withMeaning adds to an error of the kernel what the error means to the other members. err may be nil.
+// withMeaning marks the errors that say that another program has bound the address, or that the interface is missing, so that the
+// other members can recognize these cases in this host's member key. It returns any other error, and nil, unchanged.
 func withMeaning(err error) error {
 	if bound, ok := errors.AsType[*netif.ForeignError](err); ok {
 		return peer.OtherProgramError(bound.Interface)

@@ -90,8 +90,8 @@ func (a *adopter) review(outageMode) (outcome, <-chan struct{}) {
 	return outcome{}, changed
 }
 
-// keep is for a start without Consul. It starts a keeper if the saved keys would have allowed the previous process to keep the
-// address, and reports whether it has started one.
+// keep is for a process that starts while Consul is down, and so has only the copy of Consul's keys in the saved state. It starts
+// a keeper if these keys would have allowed the previous process to keep the address, and reports whether it has started one.
 func (a *adopter) keep() bool {
 	v := a.vip
 	v.election.mayBind <- struct{}{}
@@ -141,8 +141,8 @@ func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome 
 // its takeover, with a matching configuration. Otherwise the hold ends without a bind, because a delayed write of the previous
 // process could still mark the address as released.
 //
-// The receiver is nil if a reload has replaced the address's first VIP before Consul answered. The first VIP has unbound the
-// leftover.
+// The receiver is nil if a reload has replaced this address's [VIP] before Consul answered. Only the VIP that was made at the
+// start had an adopter, and that adopter has unbound the leftover.
 func (a *adopter) onHold(ctx context.Context, s *succession, continued bool) outcome {
 	if a == nil || (a.kept && !continued) {
 		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
@@ -170,7 +170,8 @@ func (a *adopter) adopt(p binding.Permit) bool {
 		if !a.binding.Put(p).Extended() {
 			return false
 		}
-		// An address with bind = false reports its adoption when its hold begins, because the hold needs the results of the acquired hook.
+		// Report the adoption, which may run the acquired hooks. With bind = false the report is made later, when the hold begins,
+		// because the hold must learn whether the hook that attaches the address has succeeded.
 		a.vip.events.adopted(a.planned())
 	}
 	a.finished = true

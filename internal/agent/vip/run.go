@@ -140,7 +140,8 @@ func (v *VIP) serveUnbound(ctx context.Context, s *succession) outcome {
 // endedInOutage reports whether Consul may have been down when a hold ended. An outage can keep the process from exiting: see
 // [VIP.exit].
 func (v *VIP) endedInOutage(lock lockView, served outcome, end lease.End) bool {
-	// If this host has ended the hold itself, Release has tried to release the lock until it succeeded or the session ended.
+	// If this host has ended the hold itself, Release has kept trying to release the lock until it succeeded or the session ended.
+	// An outage may have shown only during these tries, so ask the lock again.
 	if end.Kind == lease.SteppedDown {
 		end.Outage = lock.Outage() || lock.Remaining() <= 0
 	}

@@ -119,8 +119,9 @@ type victim struct {
 	node string
 	host announcer.Host
 	dead hostwatch.Dead
-	// missSuffices says that a miss of the host check can replace the proof, because the record describes the host, and there is no
-	// other previous owner. The miss must be recent at the bind, so it does not matter when the steal was committed.
+	// missSuffices says that no proof is needed if the host check has just asked the victim's host and got no answer (a miss). That
+	// is so if the lock's record has the host's MAC, and there is no other previous owner. The miss must be recent at the bind, so
+	// it does not matter how long ago Consul committed the steal.
 	missSuffices bool
 }
 
@@ -147,7 +148,7 @@ type takeoverFacts struct {
 	vacant    bool        // no member has had the address for a while, so any machine may have taken it
 	contested bool        // a stranger had the address in the last minutes
 	stolen    bool        // the lock was stolen from a host that does not answer
-	askedAll  bool        // "failover" has asked every member whether it serves the address
+	askedAll  bool        // the clearance of on_outage = "failover" has asked every member whether it serves
 	capped    bool        // max_arp_rate is set
 }
 
@@ -174,7 +175,7 @@ type need int
 
 const (
 	needNothing need = iota
-	needMiss         // a recent miss of the host check and no sign of the keepers; if either is lacking, a proof
+	needMiss         // a recent miss of the host check, and no frame from decision.keepers; failing that, a proof
 	needProof        // a proof of release on the wire
 )
 
@@ -191,7 +192,8 @@ func decide(f takeoverFacts, r releaseKind) (d decision) {
 	case r == releasedOnReady:
 		d.owners = f.others()
 	case !f.askedAll && slices.ContainsFunc(f.previous.Silent, f.mayStillKeep):
-		// An earlier keeper was silent, but may be back. The record would not show that the last owner has yielded to it in an outage.
+		// An owner before the last one was silent when it was replaced, but may be back as a keeper. If the last owner has yielded to
+		// this keeper during an outage, the lock's record does not show it. So the keeper must be ruled out too.
 		d.keepers, d.silent = split(f.previous.Silent, f.mayStillKeep)
 		d.owners = slices.Concat(f.before, d.keepers)
 	case f.vacant, f.contested:

@@ -49,18 +49,19 @@ const (
 const (
 	// longWait is how long a wait lasts before the log and the status show it.
 	longWait = time.Second
-	// waitInterval is how often the waits are checked while there are any.
+	// waitInterval is how often [Waits.Check] runs while any address waits to be served.
 	waitInterval = 250 * time.Millisecond
-	// intervalPerAddress lengthens the time between two checks of the waits if there are thousands of addresses. A check visits
-	// all addresses, and they wait just when the CPU is scarce, as in a cold start.
+	// intervalPerAddress, times the number of addresses, replaces waitInterval if the product is longer. Each run of [Waits.Check]
+	// visits all addresses, and thousands of addresses wait to be served just when the CPU is scarce, as in a cold start.
 	intervalPerAddress = 400 * time.Microsecond
 )
 
-// Waits reports the addresses that wait for long. Its timer runs only after a change, and while an address waits.
+// Waits tells the operator, in the log and the status, why an address has waited long to be served. Its timer runs only after
+// [Waits.Invalidate], and for as long as an address waits.
 type Waits struct {
 	timer     *time.Timer
 	armed     atomic.Bool
-	addresses atomic.Int64 // how many addresses the latest check has visited
+	addresses atomic.Int64 // how many addresses the latest [Waits.Check] has visited
 }
 
 func newWaits() *Waits {
@@ -69,7 +70,7 @@ func newWaits() *Waits {
 	return w
 }
 
-// Invalidate schedules a check, because a wait may have begun. Any goroutine may call it.
+// Invalidate schedules a call of [Waits.Check], because an address may have begun to wait. Any goroutine may call it.
 func (w *Waits) Invalidate() {
 	if !w.armed.Swap(true) {
 		w.timer.Reset(max(waitInterval, time.Duration(w.addresses.Load())*intervalPerAddress))
@@ -161,7 +162,7 @@ type waiting struct {
 
 	// Owned by the agent's main loop.
 	since  time.Time // when the wait began; zero if the address does not wait
-	last   wait      // the reason that the latest check has found
+	last   wait      // the reason that the latest [Waits.Check] has found
 	logged []wait    // the reasons that were logged during this wait
 }
 
@@ -188,7 +189,9 @@ func (w *waiting) holder() wait {
 
 // note records what [Waits.Check] has found. first reports that the wait is long, and that this reason was not logged yet.
 func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first bool) {
-	brief := reason != w.last && len(w.logged) > 0 // the new reason of a long wait may be brief, so it is shown only at the next check
+	// If a wait that was logged already has a new reason, the reason may pass at once. So it is shown only if the next
+	// [Waits.Check] finds it too.
+	brief := reason != w.last && len(w.logged) > 0
 	w.last = reason
 	switch {
 	case reason == "":
@@ -197,7 +200,7 @@ func (w *waiting) note(reason wait, now time.Time) (lasted time.Duration, first 
 		w.shown.Store(nil)
 		return 0, false
 	case w.since.IsZero():
-		w.since = now.Add(-waitInterval) // the wait began about when this check was scheduled
+		w.since = now.Add(-waitInterval) // the wait began about when this [Waits.Check] was scheduled
 	}
 	lasted = now.Sub(w.since)
 	if lasted < longWait || brief {
