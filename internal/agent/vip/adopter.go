@@ -141,8 +141,8 @@ func (a *adopter) onClaim(context.Context, outageMode, announcer.Claim) outcome 
 // its takeover, with a matching configuration. Otherwise the hold ends without a bind, because a delayed write of the previous
 // process could still mark the address as released.
 //
-// The receiver is nil if a reload has replaced this address's [VIP] before Consul answered. Only the VIP that was made at the
-// start had an adopter, and that adopter has unbound the leftover.
+// The receiver is nil if a reload has replaced this address's [VIP] before Consul answered. Only the first VIP of the address
+// had an adopter, and that adopter has unbound the leftover.
 func (a *adopter) onHold(ctx context.Context, s *succession, continued bool) outcome {
 	if a == nil || (a.kept && !continued) {
 		return outcome{how: leftToOther, err: ErrNotAdopted, unclean: true}
