@@ -18,7 +18,7 @@ const outageGrace = 15 * time.Second
 
 // Contact is what a Process knows of Consul and of its own session, at one moment.
 type Contact struct {
-	Node    string        // this agent's name; empty until the local Consul agent has answered
+	Node    string        // the name of this consul-vip agent; empty until the local Consul agent has answered
 	Session string        // the session's ID, or empty if there is no session
 	Left    time.Duration // the time until the hold deadline, or 0 if it has passed or there is no session
 
@@ -52,7 +52,8 @@ type outage struct {
 	watchFailed time.Duration // when a query of the watch last failed, for any reason
 }
 
-// noteQuery records the result of a query of the watch, from which [Contact] has its times and its error.
+// noteQuery records the result of one query of the watch, which follows the keys in Consul. Only these queries set the times and
+// the error that [Contact] reports.
 func (c *contact) noteQuery(err error, now time.Duration) {
 	c.noteRequest(err, now)
 	c.mu.Lock()
@@ -85,9 +86,9 @@ func (c *contact) noteWrite(ctx context.Context, err error, sent, now time.Durat
 	}
 }
 
-// noteAgent records the result of a request that tests the local Consul agent: the check's refresh, or the watch if there is no
-// check. A missing answer makes the outage severe at once, because a hanging Consul agent can end the session before any other
-// request times out.
+// noteAgent records the result of a request that tests the local Consul agent: a refresh of this process's TTL check, or a query
+// of the watch if there is no TTL check. A missing answer makes the outage severe at once, because a hanging Consul agent can end
+// the session before any other request times out.
 func (c *contact) noteAgent(err error, now time.Duration) {
 	c.noteRequest(err, now)
 	if unanswered(err) {
@@ -149,9 +150,9 @@ func (c *contact) setRefused(err error) {
 	c.known.Refused = err
 }
 
-// LongestGap is the longest time between two clock readings of a process that runs normally, which reads the clock
-// every 250 ms. After a longer gap the process was stopped, starved or suspended, and its check may have expired:
-// check_ttl is at least 2 s and is refreshed every 500 ms.
+// LongestGap is the longest time between two clock readings of a process that runs normally, which reads the clock every 250 ms.
+// After a longer gap the process was stopped, starved or suspended, and its TTL check in Consul may have expired: check_ttl is at
+// least 2 s, and the check is refreshed every 500 ms.
 const LongestGap = 1250 * time.Millisecond
 
 // gaps detects pauses of more than LongestGap in a series of events. It is safe for concurrent use.

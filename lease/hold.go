@@ -136,8 +136,8 @@ func (h *Hold) Now() time.Duration { return h.process.now() }
 func (h *Hold) Remaining() time.Duration { return h.session.deadline() - h.process.now() }
 
 // Certain reports whether this process has run without a pause of more than 1.25 s since the lock was last known to be ours.
-// After a longer pause, its check may have expired, and another process may have the lock. The Process then asks Consul by
-// itself, so that either CertainChanged fires or the hold ends.
+// After a longer pause, the process's TTL check in Consul may have expired, and another process may have the lock. The Process
+// then asks Consul by itself, so that either CertainChanged fires or the hold ends.
 func (h *Hold) Certain() bool {
 	known, _ := h.known.Get()
 	_, gap := h.process.readClock()
@@ -174,11 +174,12 @@ func (h *Hold) Confirm(ctx context.Context, since time.Duration) error {
 	}
 }
 
-// From manyKeys on, a list of all keys takes so long that it is stale when it arrives.
+// manyKeys is the number of keys in Consul from which a read of all keys takes so long that its result is stale on arrival.
 const manyKeys = 2000
 
-// confirmByKey confirms a lock that waits in a handover by checking only its key, if there are many keys. The checks of
-// many locks share a transaction. After a pause or any failure, Confirm reads all keys as usual.
+// confirmByKey confirms a lock by checking only its key, if Consul has at least manyKeys keys. It does so only for a lock that
+// was transferred to this process and whose address is not bound yet. The checks of many locks share a transaction. After a pause
+// of this process or any failure, Confirm reads all keys as usual.
 //
 // In the benchmark's planned stop with 5,000 addresses, this cuts a client's longest gap from over 3 s to 1 s.
 func (h *Hold) confirmByKey(ctx context.Context, since time.Duration) {
@@ -281,8 +282,9 @@ type End struct {
 	// Consul has shown no other holder. With [Settings].Failover, Outage is also set if the other holder has not bound the
 	// address yet.
 	Outage bool
-	// Paused, with LockLost or SessionLost in [Hold.Ended], says that this process was just paused for long enough to let its
-	// check expire. The expiry shows late, so this is set even if Consul has confirmed the lock after the pause.
+	// Paused, with LockLost or SessionLost in [Hold.Ended], says that this process was just paused for long enough to let its TTL
+	// check expire, which ends the session. The process learns of the expiry late, so Paused is set even if Consul has confirmed
+	// the lock after the pause.
 	Paused bool
 	// Handover, with Transferred, is the record for the successor. It is nil if that record is unknown, or if the lock has come
 	// back. If the record has At, the lock is transferred only in [Hold.Release].
@@ -354,9 +356,9 @@ func (s *silentOwners) set(owners []kv.Before, lasts time.Duration) {
 	s.lasts = lasts
 }
 
-// get returns the owners that may still have the address, and after what time to ask again, or 0 if time alone changes nothing.
-// Once the address's lifetime has passed, only a host with a running process can have the address. That process stops when it
-// reaches Consul again, or else at the end of its TTL. A keeper does not stop at its TTL.
+// get returns the silent owners that may still have the address, and after what time to call get again, or 0 if time alone
+// changes nothing. Once the address's lifetime has passed, only a host whose agent still runs can have the address. That agent
+// stops serving when it reaches Consul again, or else at the end of its session's TTL. A keeper serves beyond the TTL.
 func (s *silentOwners) get() (_ kv.PreviousOwners, again time.Duration) {
 	now := s.process.now()
 	v, _ := s.process.latest.Get()

@@ -118,7 +118,8 @@ func (m *maintainer) run() {
 			stopped = nil
 			m.beginStop()
 		case <-m.stopTimer.C:
-			// A transfer under way has the same deadline, and only its result tells whether it was sent.
+			// The time for the stop is over, so end the hold, unless a transfer is under way. That transfer has the same
+			// deadline, and only its result tells whether it was sent to Consul.
 			if m.key.transferEnd == nil {
 				hold.finish(m.stopEnd())
 			}
@@ -171,7 +172,7 @@ func (m *maintainer) write(v observed, terms *Terms) {
 			m.pending.timer.Reset(retryDelay)
 		}
 	}
-	// Before a restart the lock stays, and the next process transfers it.
+	// If this process is about to restart, it keeps the lock, and the next process makes any transfer that is due.
 	stays := hold.process.contenders.restarting.Load() && !m.prepared
 	leaving := m.stopping() || (served && m.pending.due && !stays)
 	if !leaving {
@@ -190,7 +191,9 @@ func (m *maintainer) write(v observed, terms *Terms) {
 		served && terms.Attaching != r.current.Attaching:
 		record := r.updated(terms.Owner)
 		written := m.key.written
-		if served { // before the bind, the caller may not know that the previous process has attached the address
+		// Until the address is bound, keep the record's Attaching. The caller may not know yet that a hook of the previous
+		// process has already attached the address to this host.
+		if served {
 			record.Attaching = terms.Attaching
 		}
 		record.Keep = terms.keepValue(record.Keep)
@@ -350,7 +353,7 @@ func (m *maintainer) conclude(ctx context.Context, result Result) End {
 }
 
 // transferUnbound transfers the lock after this process has stopped serving, and reports whether the transfer has worked. The
-// record tells the successor that it need not wait for a frame.
+// record tells the successor that it need not wait for our released frame before it binds the address.
 func (m *maintainer) transferUnbound(ctx context.Context, to kv.Candidate, reason error) bool {
 	index, err := m.key.transfer(ctx, m.records.afterUnbind(to, reason), m.key.written)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 const (
 	// retryDelay is the pause after a transfer that did not work.
 	retryDelay = time.Second
-	// successorTimeout is how long a successor's host has to answer. It leaves half of a stop's transferTimeout.
+	// successorTimeout is how long a successor's host has to show that it is alive: see [Delegate.MemberAnswers]. When this
+	// process stops, that question and the transfer share one transferTimeout, so half of it is left for the transfer.
 	successorTimeout = transferTimeout / 2
 )
 
@@ -99,7 +100,8 @@ func (m *maintainer) prepare(terms *Terms, reason error) {
 	if m.writing {
 		return
 	}
-	// Ask Consul first. Without a leader the transfer would fail, and Prepare would run again for every retry.
+	// Before Prepare runs for a transfer that is due, have Consul's leader confirm the lock. Without a leader the transfer would
+	// fail, and Prepare would run again for every retry.
 	ask := !m.stopping() && reason == m.pending.Reason && m.pending.Request == 0 && m.pending.due
 	m.start(m.hold.ctx, func(ctx context.Context) writeResult {
 		if ask && !m.confirmed(ctx) {
@@ -163,8 +165,8 @@ func (m *maintainer) transferPending(v observed, terms *Terms) {
 	waited := due.Delay > 0 || m.prepared
 	record := m.records.handover(due.To, due.Reason)
 	m.pending.due = false
-	// Do not probe a successor that we passed over before. It is a candidate again only because it has written its member key
-	// since, so it is alive.
+	// Do not probe a successor that we skipped before because its host did not answer. It is a candidate again only because it
+	// has written its member key since, so it is alive.
 	ask := due.To.Session != m.passedOver
 	unheard := m.records.updated(terms.Owner)
 	unheard.Unheard = v.Unheard(due.To.Node)
@@ -199,9 +201,9 @@ func (m *maintainer) startTransfer(record kv.Record, reason error, write func(co
 	m.start(ctx, write)
 }
 
-// successorSilent reports whether the successor's host is dead. It asks only before a transfer that stops serving first. Taking
-// the lock back after that transfer would be no faster than waiting for Consul, because the next owner would need a proof of
-// release.
+// successorSilent reports whether the successor's host is dead. It asks that host only if this process stops serving before it
+// transfers the lock. Taking the lock back from a dead successor would then be no faster than waiting for Consul to end the
+// successor's session, because the next owner would need a proof of release.
 func (m *maintainer) successorSilent(ctx context.Context, to kv.Candidate) bool {
 	if !m.stopsFirst() || to.Node == "" {
 		return false
@@ -273,7 +275,8 @@ type pendingTransfer struct {
 	due   bool        // the delay is over
 }
 
-// update starts, restarts or stops the wait, according to the transfer that the keys ask for now.
+// update starts, restarts or stops the wait for a transfer's delay. t is the transfer that the keys in Consul ask for now, and
+// has no Reason if the lock should stay.
 func (p *pendingTransfer) update(t kv.Transfer) {
 	switch {
 	case t.Reason == nil:
@@ -282,7 +285,8 @@ func (p *pendingTransfer) update(t kv.Transfer) {
 	case !t.Equal(p.Transfer):
 		p.since = time.Now()
 		p.due = p.due && t.Delay == 0
-		if !p.due { // otherwise only the successor has changed
+		// If a transfer was due and the new one has no delay, only the successor has changed, and no new wait begins.
+		if !p.due {
 			p.timer.Reset(t.Delay)
 		}
 	case t.Delay != p.Delay:

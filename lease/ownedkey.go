@@ -125,7 +125,8 @@ func (k *ownedKey) checkSeen(mayKeep bool) (wait time.Duration, end End, over bo
 		k.process.reread.Set()
 		return min(ttl/8, ttl-age), End{}, false
 	case k.session.renewalsFail(now, age), mayKeep && k.process.recentOutage():
-		// A keeper may go on without seeing its key, because it stops when the next owner asks it to.
+		// The hold continues although the key was not seen. If renewals fail too, the hold deadline ends it. A host that may keep
+		// the address through an outage need not see its key, because it stops when the next owner asks it to.
 		return time.Second, End{}, false
 	}
 	return 0, End{Kind: LockLost, Reason: cause.Outage.Errorf("%w: its key was not seen for %s", ErrLockLost, ttl), Outage: k.process.recentOutage()}, true
@@ -146,7 +147,8 @@ func (k *ownedKey) rewrite(ctx context.Context, record kv.Record, written writeI
 			break
 		}
 		if !errors.Is(err, consul.ErrUnsent) {
-			// The write may be committed, or refused for another reason than a changed key.
+			// The failed write may have been committed all the same, or refused for a reason other than a changed key. Read the
+			// key to find out.
 			if result, known := k.readBack(ctx, record, written); known {
 				failures.Record(nil)
 				return result
@@ -189,7 +191,9 @@ func (k *ownedKey) transfer(ctx context.Context, record kv.Record, written write
 func (k *ownedKey) takeBack(ctx context.Context, v *kv.State, handover, record kv.Record) {
 	l := v.Locks[k.name]
 	switch {
-	case !k.written.shownBy(v): // the watch is late, so use our own index; the write fails if the successor has written
+	// The watch does not show our transfer yet, so make the write conditional on the index that the transfer gave the key. The
+	// write then fails if the successor has written the key since.
+	case !k.written.shownBy(v):
 		l.Index = k.written.index
 	case l.Session != handover.Session || !l.Record.Same(handover):
 		return

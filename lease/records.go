@@ -56,8 +56,8 @@ func (r *records) previousOwners() kv.PreviousOwners {
 	return silent
 }
 
-// handover is the record of a transfer while this process serves. Unlike a held record it lists an unknown silent host too,
-// which costs nothing if the successor is ready in time.
+// handover is the record of a transfer while this process serves. Unlike the record of a held lock, it keeps the entry for an
+// unknown host among the silent previous owners. That entry costs no time if the successor's ready frame arrives in time.
 func (r *records) handover(to kv.Candidate, reason error) kv.Record {
 	hold := r.hold
 	terms, _ := hold.contender.terms.Get()
@@ -87,7 +87,9 @@ func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.R
 		State: kv.RecordReleased, Node: hold.process.Node(), At: wallClock(),
 		Reason: fmt.Sprintf("its successor %s did not answer", handover.Node), Cause: string(cause.DeadHost),
 	}
-	if !stopping { // write it like a lock that a successor has returned, which even a drained owner accepts
+	// This process continues, so the lock returns to its session. The record looks like that of a lock that a successor has sent
+	// back, which even a drained owner accepts.
+	if !stopping {
 		record.State = kv.RecordHandover
 		record.From = hold.process.Node()
 		record.Hops = 1

@@ -71,9 +71,9 @@ func (s *session) renewed(sent, now time.Duration) {
 // renewedAt is when the last answered renewal was sent.
 func (s *session) renewedAt() time.Duration { return s.deadline() + Margin - s.ttl }
 
-// renewalsFail reports whether renewals fail too, while the watch has had no answer for the duration blind. A renewal that
-// failed a moment ago counts, because after an outage the watch may recover seconds later than the renewals. A recent failure
-// counts only while blind is below twice the TTL, so that occasional failures cannot hide a broken watch for ever.
+// renewalsFail reports whether the renewals of the session fail too, while the watch has not shown a lock for the duration blind.
+// A renewal that failed a moment ago counts, because after an outage the watch may recover seconds later than the renewals. A
+// recent failure counts only while blind is below twice the TTL, so that occasional failures cannot hide a broken watch for ever.
 func (s *session) renewalsFail(now, blind time.Duration) bool {
 	overdue := now-s.renewedAt() > min(2*longestRenewInterval, s.ttl*2/5)
 	failed := time.Duration(s.renewFailed.Load())
@@ -107,20 +107,20 @@ func (s *session) adoptedByOther(m kv.Member) bool {
 	return m.Session == s.id && latest(m.Adoptions) > latest(s.adoptions)
 }
 
-// The check lives in the local Consul agent, and must survive that agent's restart. Consul 1.22.3 (agent.go:
-// persistCheckState, loadChecks, loadCheckState) writes each refresh to the agent's data_dir, with its expiry rounded
-// down to a second. A starting agent finds the check passing until that time, and critical afterwards. Its first sync
-// with the servers, at most 3 s later, ends the session of a critical check. So an agent may always be away for CheckTTL
-// less a second less the age of the last refresh: 3.5 s with the defaults.
+// This process's TTL check lives in the local Consul agent, and must survive the Consul agent's restart. Consul 1.22.3 (agent.go:
+// persistCheckState, loadChecks, loadCheckState) writes each refresh to its data_dir, with the expiry rounded down to a second. A
+// starting Consul agent finds the check passing until that time, and critical afterwards. Its first sync with the servers, at
+// most 3 s later, ends the session of a critical check. So a Consul agent may always be away for CheckTTL less a second less the
+// age of the last refresh: 3.5 s with the defaults.
 //
-// After a longer absence, the first refresh must reach the agent before that sync, which can come 30 ms after it begins
-// to listen. Only the agent expires a check, so until then the session lives, unless Serf declares the host failed,
-// which takes 5 s or more.
+// After a longer absence, the first refresh must reach the Consul agent before that sync, which can come 30 ms after the Consul
+// agent begins to listen. Only the Consul agent expires a check, so until the sync the session lives, unless Serf, Consul's
+// gossip, declares the host failed, which takes 5 s or more.
 const (
 	// longestCheckInterval is the longest time between two refreshes. For each refresh, the Consul agent tells the servers
 	// nothing, but replaces a small file. ext4 writes the file to the disk at once, which makes about 1 GB a day.
 	longestCheckInterval = 500 * time.Millisecond
-	// longestCheckTimeout limits one refresh, so that an agent that hangs does not delay the next one.
+	// longestCheckTimeout limits one refresh of the TTL check, so that a Consul agent that hangs does not delay the next refresh.
 	longestCheckTimeout = time.Second
 	// firstCheckTimeout limits the refresh before a session is created. It delays no other refresh, so it can be generous.
 	firstCheckTimeout = 5 * time.Second
@@ -132,13 +132,13 @@ const (
 	expiryShows = 3 * time.Second
 )
 
-// ttlCheck is this process's service at the local agent, with its TTL check. The check, not the session's TTL, detects
-// a dead or frozen process: it has no minimum of 10 s, and the session ends within milliseconds of its expiry.
-// runSessions owns it, and changes it only between two sessions.
+// ttlCheck is this process's service at the local Consul agent, with its TTL check. The check, not the session's TTL, detects a
+// dead or frozen process: the check's TTL has no minimum of 10 s, and the session ends within milliseconds of the check's expiry.
+// runSessions owns the ttlCheck, and changes it only between two sessions.
 type ttlCheck struct {
 	process    *Process
 	id         string // the ID of the service and its check, or empty if no check is wanted
-	registered bool   // the agent may know the service
+	registered bool   // the Consul agent may know the service
 }
 
 // register registers the service, and makes its check pass.
@@ -150,8 +150,8 @@ func (c *ttlCheck) register(ctx context.Context) error {
 		return err
 	}
 	if again {
-		// A new registration marks the check as synced, even if the agent never reached the servers. Only a change of
-		// its status makes the agent report it again.
+		// Registering again marks the check as synced, even if the Consul agent never reached the servers. Only a change of the
+		// check's status makes the Consul agent report it again, so set it to warning before it passes.
 		_ = client.WarnCheck(ctx, c.id, c.timeout())
 	}
 	return client.PassCheck(ctx, c.id, firstCheckTimeout)
@@ -182,13 +182,13 @@ func (c *ttlCheck) passMeanwhile(ctx context.Context) (stop func()) {
 	var background sync.WaitGroup
 	background.Go(func() {
 		for clock.Sleep(ctx, c.interval()) {
-			_ = c.process.consul.PassCheck(ctx, c.id, c.timeout()) // refresh logs a failure that lasts
+			_ = c.process.consul.PassCheck(ctx, c.id, c.timeout()) // if the failure lasts, ttlCheck.refresh logs it later
 		}
 	})
 	return func() { cancel(); background.Wait() }
 }
 
-// refresh tells the local agent that this process is alive, until the session ends.
+// refresh tells the local Consul agent that this process is alive, until the session ends.
 func (c *ttlCheck) refresh(s *session) {
 	p := c.process
 	failures := failurelog.New(p.log, "refreshing the check")
@@ -219,7 +219,7 @@ func (c *ttlCheck) refresh(s *session) {
 //
 // The registration is stale after the token has changed. The Consul agent reports the check with the token of its registration,
 // so Consul would miss an expiry once the old token is deleted. The check is unknown after the Consul agent has lost its state.
-// The session then survives if the service is back before the agent next syncs with the servers.
+// The session then survives if the service is back before the Consul agent next syncs with the servers.
 func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	err := c.process.consul.PassCheck(ctx, c.id, c.timeout())
 	if !*stale && !consul.UnknownCheck(err) {
@@ -230,7 +230,9 @@ func (c *ttlCheck) pass(ctx context.Context, stale *bool) error {
 	once, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	if err := c.process.consul.Register(once, c.service()); err != nil {
-		if firstTry { // once Consul 1.14 has tried to sync under a new node ID, every registration of this service fails
+		// A new node ID of the Consul agent may be the cause: once Consul 1.14 has tried to sync with the servers under a new ID,
+		// every registration of this service fails.
+		if firstTry {
 			c.process.warnOfNewID(ctx)
 		}
 		return err

@@ -19,7 +19,9 @@ import (
 func (w *waiter) tryAcquire(ctx context.Context, s *session, l kv.Lock, m *maintainer) (*maintainer, time.Duration) {
 	p := w.process
 	began := p.now()
-	queued := time.Now() // the function unchanged runs under a mutex, where only Go's clock may be read
+	// The function unchanged, below, computes from queued when the write is sent. It runs under a mutex, where only Go's clock
+	// may be read, and not the Process's clock.
+	queued := time.Now()
 	sent := began
 	changed := false
 	unchanged := func() bool {
@@ -96,7 +98,9 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, terms *Term
 		vacant = true // the stranger may just have passed the address to another machine
 	}
 	if vacant && len(record.Before) == 0 {
-		record.Before = []kv.Before{{}} // the takeover has to probe, so the address does not count as served yet
+		// Name an unknown previous owner. The takeover has to probe, and readers of the record must not count the address as
+		// served before that.
+		record.Before = []kv.Before{{}}
 	}
 	hold := &Hold{
 		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
@@ -137,9 +141,9 @@ func continues(l kv.Lock, want *Lock) bool {
 		r.Unbound == want.Unbound && r.Service == want.Service
 }
 
-// underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and its
-// record is written while the previous owner is awaited. Otherwise the key got our session from a write whose answer was lost,
-// or from another program, and the lock is acquired again by a write of our own.
+// underOurSession handles a key l that has our session already. A lock that was transferred to us is held at once, and its record
+// is written while the caller waits for the previous owner to unbind the address. Otherwise the key got our session from a write
+// whose answer was lost, or from another program, and the lock is acquired again by a write of our own.
 func (w *waiter) underOurSession(ctx context.Context, v observed, s *session, l kv.Lock, terms *Terms, ineligible error) (*maintainer, time.Duration) {
 	returned := l.Record.Hops > 0 && l.Record.At != nil // a successor could not take the lock, and has sent it back
 	switch {
@@ -229,8 +233,9 @@ func (w *waiter) resume(ctx context.Context, v observed, s *session, l kv.Lock, 
 }
 
 const (
-	// stealRetry is the pause after an attempt that fails at once, as all attempts do until the servers notice that their leader
-	// is dead. The pause has no jitter, so that the locks of one process are retried in few transactions.
+	// stealRetry is the pause after an attempt to steal a lock that fails at once. If Consul's leader has died, all attempts fail
+	// so until the other servers notice. The pause has no jitter, so that the locks of one process are retried in few
+	// transactions.
 	stealRetry = 100 * time.Millisecond
 	// stealHoldOff is how long a stolen lock is not stolen again. The new owner has to bind the address and to be heard,
 	// and a host that hears nobody must not steal from one host after the other.
@@ -274,7 +279,9 @@ func (w *waiter) best(v *kv.State, s *session, l kv.Lock) bool {
 	return ok && to.Session == s.id
 }
 
-// stepsIn reports whether the members ahead may be unable to steal the lock, and this process has waited as for a free lock.
+// stepsIn reports whether this process may steal the lock although it is not first in line. That requires that the members ahead
+// may be unable to steal it ([Situation].Overtaken), and that the holder has been known to be dead for as long as a member leaves
+// a free lock to one better placed member.
 func (w *waiter) stepsIn(v *kv.State, terms *Terms, now time.Duration) bool {
 	if !terms.Overtaken || now-w.attempt.found < w.perPosition(positionDelay) {
 		return false
@@ -327,7 +334,7 @@ func (w *waiter) stillDead(session string) bool {
 	return terms.Dead == session
 }
 
-// stoleUnanswered reports whether the key l has our session because of an attempt whose answer was lost.
+// stoleUnanswered reports whether the key l has our session because of an attempt to steal it whose answer was lost.
 func (w *waiter) stoleUnanswered(v observed, s *session, l kv.Lock) bool {
 	a := w.attempt
 	return a.sent != 0 && a.at.history == v.History && l.Index > a.at.index &&

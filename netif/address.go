@@ -29,8 +29,8 @@ type Address struct {
 	counted bool    // the address is included in the count Host.bound
 	adding  request // the last RTM_NEWADDR request, which is reused while the lifetime is the same
 	seconds uint32  // the lifetime that the cached request sets; 0 before the first request
-	// removalsEnded is the value of removals.ended before the last Bind or Refresh. If more removals than that have begun by
-	// the next Refresh, one of them may have taken this address with it.
+	// removalsEnded is how many of the Host's removals of addresses in this subnet had ended before the last Bind or Refresh. If
+	// more removals than that have begun by the next Refresh, the kernel may have removed this address along with one of them.
 	removalsEnded uint64
 	removedByUs   bool
 }
@@ -128,8 +128,8 @@ func (a *Address) request(seconds uint32, flags int) request {
 		a.seconds = seconds
 		a.adding = newAddr(a.index, a.prefix, a.host.tagAttr, seconds, flags)
 		if a.noRoute {
-			// The header has no room for IFA_F_NOPREFIXROUTE. This attribute replaces all flags of the header, so it repeats
-			// IFA_F_NODAD.
+			// The flags in the message's header have only 8 bits, so IFA_F_NOPREFIXROUTE needs the attribute IFA_FLAGS. The
+			// attribute replaces all flags of the header, so it repeats IFA_F_NODAD.
 			a.adding.add(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)))
 		}
 	}

@@ -19,7 +19,8 @@ func changedBonds(last, l link, removed bool) (bonds []int) {
 	if left {
 		bonds = append(bonds, last.master)
 	}
-	// balance-alb swaps the MACs of two ports instead of reporting which one is active.
+	// Compare the MACs too, because a bond in the mode balance-alb swaps the MACs of two ports instead of reporting which port is
+	// active.
 	same := last.master == l.master && last.up() == l.up() && last.bondState.port == l.bondState.port && bytes.Equal(last.mac, l.mac)
 	if l.bonded && !same && !removed {
 		bonds = append(bonds, l.master)

@@ -126,7 +126,9 @@ func perLink(addr netip.Addr) bool { return addr.Is6() && addr.IsLinkLocalUnicas
 const (
 	primary = iota
 	secondary
-	withoutSubnet // the subnet is the peer's, or there is none; often another program's floating address
+	// withoutSubnet is the rank of a /32 or /128, which is often another program's floating address, and of a point-to-point
+	// address, whose subnet is that of its peer.
+	withoutSubnet
 )
 
 func (a address) rank() int {

@@ -33,8 +33,8 @@ func refreshAll(all []*refresh) {
 		if r.err != nil {
 			continue
 		}
-		// Two requests are sent, because a replacing request does not tell whether the address was missing. The exclusive
-		// request before it does: it adds a missing address, and fails without a change if the address exists.
+		// Two requests are sent, because a request with NLM_F_REPLACE does not tell whether the address was missing. The request
+		// with NLM_F_EXCL before it does: it adds a missing address, and fails without a change if the address exists.
 		requests = append(requests, a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_EXCL), a.request(r.seconds, unix.NLM_F_CREATE|unix.NLM_F_REPLACE))
 		r.removalsEnded = a.removals.ended.Load()
 		written = append(written, r)
@@ -47,7 +47,8 @@ func refreshAll(all []*refresh) {
 		a := r.address
 		exclusive := errs[2*i]
 		replaced := errs[2*i+1]
-		// A removal in the subnet that had not ended before the previous request may have taken this address with it.
+		// If one of the Host's removals of addresses in this subnet had not ended before the previous Bind or Refresh, or began
+		// later, the kernel may have removed this address along with the other address.
 		a.removedByUs, a.removalsEnded = a.removals.begun.Load() > a.removalsEnded, r.removalsEnded
 		if errors.Is(exclusive, unix.EEXIST) {
 			r.err = bindError(a.index, a.prefix, replaced)

@@ -252,7 +252,8 @@ func (w *watcher) noteRoute(r route) {
 
 // resync reports the current state after events were lost.
 func (w *watcher) resync(ctx context.Context, buf []byte) error {
-	// Queued events are older than the links that are about to be read, and would undo their changes.
+	// Discard the queued events. They are older than the list of links that is read below, so reporting them afterwards would
+	// bring back outdated states of the links.
 	if err := drain(w.host.events, buf); err != nil {
 		return err
 	}
