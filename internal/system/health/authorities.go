@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 )
 
 // authorities are the CAs that a check trusts. Package x509 reads the host's store only once in a process, and has no call that
@@ -14,7 +16,7 @@ import (
 type authorities struct {
 	mu     sync.Mutex        // guards all following fields
 	pool   *x509.CertPool    // nil: that of x509
-	digest [sha256.Size]byte // of the store as it was read last; parsing it takes far longer than reading
+	digest [sha256.Size]byte // what versionOf returned when the store was read last
 }
 
 // current returns the value for [tls.Config].RootCAs.
@@ -24,12 +26,13 @@ func (a *authorities) current() *x509.CertPool {
 	return a.pool
 }
 
-// refresh reads the host's store again, and returns the new value of current. That is the same pool if the store has not changed.
+// refresh reads the host's store again if its files have changed, and returns the new value of current. That is the same pool if
+// the store has no new CA.
 func (a *authorities) refresh() *x509.CertPool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	store := readStore()
-	digest := sha256.Sum256(store)
+	files := storeFiles()
+	digest := versionOf(files)
 	if digest == a.digest {
 		return a.pool
 	}
@@ -39,16 +42,20 @@ func (a *authorities) refresh() *x509.CertPool {
 		atStart = x509.NewCertPool()
 	}
 	pool := atStart.Clone()
-	pool.AppendCertsFromPEM(store)
+	for _, file := range files {
+		if pem, err := os.ReadFile(file); err == nil {
+			pool.AppendCertsFromPEM(pem)
+		}
+	}
 	if !pool.Equal(cmp.Or(a.pool, atStart)) {
 		a.pool = pool
 	}
 	return a.pool
 }
 
-// readStore returns the contents of all files in the host's store. SSL_CERT_FILE and SSL_CERT_DIR replace the places that
+// storeFiles returns the paths of the host's store, of which some may not exist. SSL_CERT_FILE and SSL_CERT_DIR replace the places that
 // distributions use, as they do for x509.
-func readStore() (pem []byte) {
+func storeFiles() []string {
 	files := pathsIn("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem")
 	for _, dir := range pathsIn("SSL_CERT_DIR", "/etc/ssl/certs", "/etc/pki/tls/certs") {
 		entries, _ := os.ReadDir(dir) // a host has only some of these places
@@ -56,12 +63,25 @@ func readStore() (pem []byte) {
 			files = append(files, filepath.Join(dir, entry.Name()))
 		}
 	}
+	return files
+}
+
+// versionOf returns a value that changes when one of the files does. It reads none of them, because a check that keeps failing
+// calls it in every run.
+func versionOf(files []string) [sha256.Size]byte {
+	var text []byte
 	for _, file := range files {
-		if text, err := os.ReadFile(file); err == nil {
-			pem = append(append(pem, text...), '\n')
+		info, err := os.Stat(file)
+		if err != nil {
+			continue
 		}
+		changed := info.ModTime()
+		if time.Since(changed).Abs() < time.Second { // the file system's clock is coarse, so the next write may get the same time
+			changed = time.Now()
+		}
+		text = fmt.Appendln(text, file, info.Size(), info.Mode(), changed.UnixNano())
 	}
-	return pem
+	return sha256.Sum256(text)
 }
 
 // pathsIn returns the paths that an environment variable lists, or else the defaults.

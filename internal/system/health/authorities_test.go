@@ -14,6 +14,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -88,6 +89,27 @@ func TestNewCACountsWithoutARestart(t *testing.T) {
 		require.NoError(t, s.check(t.Context()))
 		assert.Equal(t, 1, s.handshakesOfARun(t))
 	}
+}
+
+// A check whose server has an unknown CA looks at the store in every run, and a host's store has about a megabyte.
+func TestUnchangedStoreIsNotReadAgain(t *testing.T) {
+	const size = 4 << 20
+	bundle, _ := ownStore(t)
+	require.NoError(t, os.WriteFile(bundle, make([]byte, size), 0o600))
+	require.NoError(t, os.Chtimes(bundle, time.Time{}, time.Now().Add(-time.Hour)))
+	s := newRenewedSite(t)
+	ca := s.renew(t, "db.test")
+	require.ErrorContains(t, s.check(t.Context()), "unknown authority")
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	require.ErrorContains(t, s.check(t.Context()), "unknown authority")
+	runtime.ReadMemStats(&after)
+	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(size), "bytes that a run allocates")
+
+	require.NoError(t, os.WriteFile(bundle, ca, 0o600))
+	require.NoError(t, os.Chtimes(bundle, time.Time{}, time.Now().Add(-time.Minute)))
+	require.NoError(t, s.check(t.Context()))
 }
 
 func TestCertificateChangesBetweenTheHeaderAndTheAddress(t *testing.T) {
