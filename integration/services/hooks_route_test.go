@@ -16,16 +16,25 @@ import (
 
 // routeHook is the hook of docs/guides/groups.md for an address.
 func routeHook(t *testing.T, vip netip.Addr) string {
-	_, recipe, _ := strings.Cut(scene.ReadFile(t, "../../docs/guides/groups.md"), "## Routes")
+	heading := "## Routes"
+	if vip.Is6() {
+		heading = "### IPv6 routes"
+	}
+	_, recipe, _ := strings.Cut(scene.ReadFile(t, "../../docs/guides/groups.md"), heading)
 	_, recipe, _ = strings.Cut(recipe, "```hcl\n")
 	recipe, _, _ = strings.Cut(recipe, "```")
-	return strings.NewReplacer("10.77.0.100", vip.String(), `hook "route"`, fmt.Sprintf(`hook "route-%s"`, vip)).Replace(recipe)
+	named := fmt.Sprintf(`hook "route-%x"`, vip.AsSlice())
+	return strings.NewReplacer("10.77.0.100", vip.String(), "fd77::100", vip.String(), `hook "route"`, named).Replace(recipe)
 }
 
 // routedFrom is met while a host reaches the network of that hook from an address.
 func routedFrom(s *scene.Scene, h *lab.Host, vip netip.Addr) scene.Condition {
+	partner := "198.51.100.1"
+	if vip.Is6() {
+		partner = "2001:db8::1"
+	}
 	return scene.Expect("a route from "+vip.String(), func() error {
-		route, err := h.Run(s.T.Context(), lab.Command{Args: []string{"ip", "route", "get", "198.51.100.1"}})
+		route, err := h.Run(s.T.Context(), lab.Command{Args: []string{"ip", "route", "get", partner}})
 		if err == nil && !strings.Contains(string(route), "src "+vip.String()+" ") {
 			err = fmt.Errorf("%q", route)
 		}
@@ -63,6 +72,20 @@ func routeOfTwoAddresses(t *testing.T) {
 		s.CLI.Succeed(h, "unpin", vips[0].String())
 		s.Await(routedFrom(s, h, vips[0]))
 	}
+}
+
+// TestIPv6RouteGetsItsSourceBack lets an address leave and return. Linux keeps an IPv6 route meanwhile, but without its source.
+func TestIPv6RouteGetsItsSourceBack(t *testing.T) {
+	t.Parallel()
+	s := scene.NewOfFamily(t, scene.OwnLab(t, lab.ClusterConfig{ConsulNetwork: true}), scene.IPv6)
+	h := s.Servers[0]
+	s.StartWith(s.HCL(scene.Config{})+routeHook(t, s.VIP), h)
+	s.Await(routedFrom(s, h, s.VIP))
+
+	s.CLI.Succeed(h, "release", "-hold", s.VIP.String())
+	s.Await(s.Addresses.Unbound())
+	s.CLI.Succeed(h, "unpin", s.VIP.String())
+	s.Await(routedFrom(s, h, s.VIP))
 }
 
 // TestRouteComesBack follows the recipe for routes in docs/guides/groups.md. Linux drops the route each time that the
