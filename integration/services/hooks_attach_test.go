@@ -82,3 +82,27 @@ func TestSlowHookThatAttaches(t *testing.T) {
 		})
 	}
 }
+
+// TestGroupAtAProviderThatAttachesInTurn has a provider that refuses each request for a server while it changes that server. One
+// change takes longer than the first three tries of the other address.
+func TestGroupAtAProviderThatAttachesInTurn(t *testing.T) {
+	t.Parallel()
+	s := scene.NewOf(t, scene.EveryAddress, scene.IPv4.Next(), scene.IPv4.Next())
+	h1, h2 := s.Servers[0], s.Servers[1]
+	start := func(h *lab.Host, attach string) {
+		setAttach(s, h, attach)
+		group := scene.Group("web", "", scene.Block(s.VIPs[0], "bind = false"), scene.Block(s.VIPs[1], "bind = false"))
+		s.StartWith(s.Head(scene.Config{})+group+fmt.Sprintf(`
+hook "attach" {
+  on      = ["acquired"]
+  command = ["sh", %q]
+  timeout = "1m"
+}
+`, attachScript(s, h)), h)
+	}
+	start(h1, "true")
+	s.CLI.Succeed(h1, "move", "web", "-to=h1")
+	start(h2, "flock -n $0.lock sleep 5")
+	s.CLI.Succeed(h1, "move", "web", "-to=h2")
+	s.NotContains(s.CLI.Succeed(h1, "status"), "warning")
+}
