@@ -15,9 +15,17 @@ import (
 // provider is the service without which a host's hook cannot attach the first address.
 const provider = "provider"
 
-// onUnboundSites runs a test with three hosts and bind = false, for one address and for a group of two. The first host is
-// preferred. The diary runs after the hook that attaches the address, and fails or hangs at random.
+// onUnboundSites is onEqualUnboundSites with preempt, and the first host is preferred.
 func onUnboundSites(t *testing.T, test func(*testing.T, script)) {
+	onEqualUnboundSites(t, func(t *testing.T, s script) {
+		s.preemptFor(s.hosts[0])
+		test(t, s)
+	})
+}
+
+// onEqualUnboundSites runs a test with three hosts and bind = false, for one address and for a group of two. The diary runs after
+// the hook that attaches the address, and fails or hangs at random.
+func onEqualUnboundSites(t *testing.T, test func(*testing.T, script)) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(1 + int(seed))
 		for i := range cfg.VIPs {
@@ -33,9 +41,7 @@ func onUnboundSites(t *testing.T, test func(*testing.T, script)) {
 			Name: "attach", On: []config.HookEvent{config.HookAcquired}, Command: []string{probeProgram, provider},
 			Timeout: config.DefaultHookTimeout, VIPs: []netip.Addr{cfg.VIPs[0].Addr()},
 		}}, hooks)
-		s := newScript(t, seed, cfg, 3)
-		s.preemptFor(s.hosts[0])
-		test(t, s)
+		test(t, newScript(t, seed, cfg, 3))
 	})
 }
 
@@ -112,6 +118,26 @@ func TestEachHostTriesOnceWhileTheProviderIsDown(t *testing.T) {
 			last := s.named(holders[len(holders)-1])
 			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(last) }), "the last host has not kept trying")
 			time.Sleep(10 * time.Minute) // until the other warnings have ended
+		})
+	})
+}
+
+// The provider fails for some seconds, so the lock passes the healthy hosts, and reaches a host whose hook is broken for good.
+func TestLockLeavesABrokenHostSoon(t *testing.T) {
+	onEqualUnboundSites(t, func(t *testing.T, s script) {
+		healthy := s.hosts[:2]
+		broken := s.hosts[2]
+		s.preferForAll(healthy[0]) // so that it tries before the broken host
+		s.perform(func() {
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(healthy[0]) }))
+			repairBroken := broken.killService(provider)
+			repair := eachOf(healthy, func(h *host) func() { return h.killService(provider) })
+			defer s.send(healthy[1])()
+			assert.Equal(t, []string{healthy[1].name, healthy[0].name, broken.name}, s.holdersDuring(50*sec))
+			repair()
+			assert.True(t, eventually(time.Minute, func() bool { return slices.ContainsFunc(healthy, s.attachedTo) }), "it stays on the broken host")
+			repairBroken()
+			time.Sleep(10 * time.Minute) // until all warnings have ended
 		})
 	})
 }

@@ -35,6 +35,11 @@ func (s script) preemptFor(h *host) {
 	for i := range s.base.VIPs {
 		s.base.VIPs[i].PreemptDelay = config.DefaultPreemptDelay
 	}
+	s.preferForAll(h)
+}
+
+// preferForAll makes a host the preferred one for all addresses.
+func (s script) preferForAll(h *host) {
 	s.prefer(h)
 	for i := range h.config.VIPs {
 		h.config.VIPs[i].Priority = h.config.VIPs[0].Priority

@@ -247,13 +247,13 @@ func TestWarningsOfAHookGrowLonger(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			assert.NoError(t, v.terms().Warning)
 		}
-		for _, minutes := range []time.Duration{10, 20, 40, 60, 60} {
+		for _, minutes := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
 			lasts(minutes)
 		}
 		end := v.attachment.begin(t.Context(), false)
 		v.attachment.reporter()(nil)
 		end()
-		lasts(10)
+		lasts(1)
 	})
 }
 
