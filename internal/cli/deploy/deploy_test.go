@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/config"
 )
 
 // inEachRelease runs a test in virtual time, with each way in which Nomad paces an update.
@@ -195,6 +197,22 @@ func TestEvaluationsOfAnEarlierRunReachNoSecondHost(t *testing.T) {
 		u, _ = m.update(unfit, "")
 		require.Error(t, u.Run(t.Context()))
 		assert.Equal(t, []string{"h1"}, m.reached(unfit))
+	})
+}
+
+// In the worst case, these three hosts would take longer than the hour after which the evaluations of the first run are due. So
+// would twelve hosts whose hook may take five minutes.
+func TestSecondUpdateDoesNotWaitForAnHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, releases["before 1.11"])
+		for _, text := range []string{"better", "best"} {
+			u, _ := m.update(text, "")
+			u.Config.VIPs[0].Unbound = true
+			u.Config.Hooks = []config.Hook{{On: []config.HookEvent{config.HookAcquired}, Timeout: 20 * time.Minute}}
+			began := time.Now()
+			require.NoError(t, u.Run(t.Context()))
+			assert.Less(t, time.Since(began), time.Minute, text)
+		}
 	})
 }
 

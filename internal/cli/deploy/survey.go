@@ -77,6 +77,10 @@ func (s *survey) object(fault, wayOut string) {
 	s.objections = append(s.objections, objection{fault: fault, wayOut: wayOut})
 }
 
+// longestLookAhead limits the wait of awaitStaggered. The worst case of an update can exceed heldStagger, as with a hook that has a
+// long timeout, and each update that follows another would then wait for up to an hour.
+const longestLookAhead = 10 * time.Minute
+
 // awaitStaggered lets the evaluations pass that would be due during the update, because each would update one more host. Nomad before
 // 1.11 leaves one behind for each host of an earlier update or revert. While a client still waits for the current version, it does
 // not wait: those evaluations would spread a version that this run may be about to repair.
@@ -85,7 +89,7 @@ func (u *Update) awaitStaggered(ctx context.Context, current uint64) error {
 	if err != nil || slices.ContainsFunc(clients, func(c client) bool { return standingOf(c, current, "") == outdated }) {
 		return err
 	}
-	longest := time.Duration(len(clients)) * limitsFor(u.Config).verdict
+	longest := min(time.Duration(len(clients))*limitsFor(u.Config).verdict, longestLookAhead)
 	end := time.Now().Add(longest)
 	said := false
 	await(ctx, longest, func() bool {
