@@ -30,7 +30,7 @@ const filterMisses = 6
 type sourceFilter struct {
 	mu     sync.Mutex                 // guards all following fields
 	paths  map[netip.Addr]*testedPath // by the other host's address
-	found  time.Time                  // since when some path has had filterMisses misses; zero if no filter is known
+	found  time.Time                  // when filterMisses tests of one host had failed in a row; zero if no filter is known
 	passed bool                       // some host has answered a test
 	alone  bool                       // there is no host to test
 	turn   int

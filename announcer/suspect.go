@@ -639,7 +639,8 @@ func (s *suspect) pause(ctx context.Context, f finding) {
 }
 
 // space waits until minRound after last, the time of the last frame. While the station has the address, it may wait longer;
-// see ownedSpacing. The longer wait ends when the host releases another address, because its addresses often expire together.
+// see ownedSpacing. The longer wait ends when the station lets go of another floating address. The addresses of one host often
+// expire together, so this address may be free too.
 func (s *suspect) space(ctx context.Context, last time.Time) {
 	var released <-chan struct{}
 	if s.rounds.hasAddress && s.neighbor != nil {
