@@ -159,7 +159,9 @@ func TestPrometheus(t *testing.T) {
 
 	s.Services.Register(h1, "web", api.HealthPassing, scene.AddressTag(pooled))
 	for _, selector := range regexp.MustCompile(`\bconsul_vip_\w+(\{.*?\})?`).FindAllString(scene.Example(t, "alerts.yml"), -1) {
-		s.Await(p.hasData(selector))
+		if selector != "consul_vip_"+certificateDue { // this Consul asks for no certificate; TestLifeOfACertificate reads the series
+			s.Await(p.hasData(selector))
+		}
 	}
 	for _, expr := range p.dashboard() {
 		s.Await(p.hasData(expr))

@@ -36,6 +36,9 @@ func (r *recipe) followsStatus(b *scene.System) (export string) {
 	return export + "\n"
 }
 
+// certificateDue is the series that the alert ConsulVIPCertificateExpiring reads.
+const certificateDue = `certificate_timestamp_seconds{event="due"}`
+
 // TestLifeOfACertificate gives the unit its credentials as the guide says, and lets the client certificate expire.
 func TestLifeOfACertificate(t *testing.T) {
 	t.Parallel()
@@ -58,6 +61,8 @@ func TestLifeOfACertificate(t *testing.T) {
 	r.does(b, "systemctl daemon-reload; systemctl start consul-vip")
 	r.allContend()
 	r.Equal(float64(end.Unix()), r.HTTP.Metric(b.Host, `certificate_timestamp_seconds{event="expiry"}`))
+	due := r.HTTP.Metric(b.Host, certificateDue)
+	r.True(0 < due && due <= float64(time.Now().Unix()), "the certificate is due at %.0f", due)
 	doctor := func(want string) scene.Condition { return r.prints(b, "consul-vip doctor || true", want) }
 	r.Holds(doctor(`warning +certificate .* expires at `))
 
