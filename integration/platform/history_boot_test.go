@@ -44,17 +44,25 @@ func TestHistoryTellsABootFromARestart(t *testing.T) {
 		}))
 		return events
 	}
+	// The history shows a takeover as soon as the lock's record has it, but only the owner's journal knows of a boot.
+	journaled := func(acquisitions int) {
+		t.Helper()
+		r.AwaitWithin(3*scene.Soon, r.prints(h2, "consul kv get consul-vip.history/"+h1.Host.Name, fmt.Sprintf(`(?s)("acquired".*){%d}`, acquisitions)))
+	}
+	journaled(1)
 	rows(1)
 
 	h1.Does("systemctl", "kill", "--signal=KILL", scene.Unit)
 	rows(2)
 	h1.Restart()
+	journaled(2)
 	r.Equal(cause.DeadProcess, rows(3)[1].Cause)
 
 	r.cutsPower(h1)
 	rows(4)
 	r.Faults.PowerOn(h1.Host)
 	starts(r.bootInstalled(h1.Host))
+	journaled(3)
 	events := rows(5)
 	t.Log(r.does(h2, "consul-vip history"))
 	lost, back := events[3], events[4]
