@@ -1,0 +1,3 @@
+package binding
+
+import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"

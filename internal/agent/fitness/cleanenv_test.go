@@ -1,0 +1,3 @@
+package fitness
+
+import _ "github.com/consul-vip/consul-vip/internal/testkit/cleanenv"
