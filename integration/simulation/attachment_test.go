@@ -23,26 +23,29 @@ func onUnboundSites(t *testing.T, test func(*testing.T, script)) {
 	})
 }
 
-// onEqualUnboundSites runs a test with three hosts and bind = false, for one address and for a group of two. The diary runs after
-// the hook that attaches the address, and fails or hangs at random.
+// onEqualUnboundSites runs a test with three hosts and bind = false, for one address and for a group of two.
 func onEqualUnboundSites(t *testing.T, test func(*testing.T, script)) {
-	inVariants(t, 2, func(t *testing.T, seed uint64) {
-		cfg := plainConfig(1 + int(seed))
-		for i := range cfg.VIPs {
-			v := &cfg.VIPs[i]
-			v.Unbound = true
-			v.Interface = ""
-			v.HostCheck.Misses = 0
-			if len(cfg.VIPs) > 1 {
-				v.Group = "web"
-			}
+	inVariants(t, 2, func(t *testing.T, seed uint64) { test(t, newScript(t, seed, unboundConfig(1+int(seed)), 3)) })
+}
+
+// unboundConfig has addresses with bind = false, which form a group if there are several. The diary hook runs after the hook that
+// attaches the first address, and fails or hangs at random.
+func unboundConfig(addresses int) config.Config {
+	cfg := plainConfig(addresses)
+	for i := range cfg.VIPs {
+		v := &cfg.VIPs[i]
+		v.Unbound = true
+		v.Interface = ""
+		v.HostCheck.Misses = 0
+		if addresses > 1 {
+			v.Group = "web"
 		}
-		cfg.Hooks = slices.Concat([]config.Hook{{
-			Name: "attach", On: []config.HookEvent{config.HookAcquired}, Command: []string{probeProgram, provider},
-			Timeout: config.DefaultHookTimeout, VIPs: []netip.Addr{cfg.VIPs[0].Addr()},
-		}}, hooks)
-		test(t, newScript(t, seed, cfg, 3))
-	})
+	}
+	cfg.Hooks = slices.Concat([]config.Hook{{
+		Name: "attach", On: []config.HookEvent{config.HookAcquired}, Command: []string{probeProgram, provider},
+		Timeout: config.DefaultHookTimeout, VIPs: []netip.Addr{cfg.VIPs[0].Addr()},
+	}}, hooks)
+	return cfg
 }
 
 // holder returns the node that holds the first address's lock.
@@ -106,25 +109,32 @@ func TestARepairedHookIsTriedOnRequest(t *testing.T) {
 	})
 }
 
-func TestEachHostTriesOnceWhileTheProviderIsDown(t *testing.T) {
+// roundOfTries is enough time for three hosts to try in turn, although the diary hook may hang for 5 s at each event. It is shorter than a
+// warning.
+const roundOfTries = 50 * sec
+
+func TestHostsTryEverMoreRarelyWhileTheProviderIsDown(t *testing.T) {
 	onUnboundSites(t, func(t *testing.T, s script) {
 		s.perform(func() {
 			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }))
 			repair := eachOf(s.hosts, func(h *host) func() { return h.killService(provider) })
 			defer s.send(s.hosts[1])()
-			holders := s.holdersDuring(5 * time.Minute)
-			assert.ElementsMatch(t, []string{s.hosts[0].name, s.hosts[1].name, s.hosts[2].name}, holders)
+			assert.ElementsMatch(t, []string{s.hosts[0].name, s.hosts[1].name, s.hosts[2].name}, s.holdersDuring(roundOfTries))
+			moves := len(s.holdersDuring(5 * time.Minute))
+			assert.Greater(t, moves, len(s.hosts), "a round after one minute, and another after two more")
+			assert.LessOrEqual(t, moves, 2*len(s.hosts))
+			last := s.named(s.holder())
 			repair()
-			last := s.named(holders[len(holders)-1])
 			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(last) }), "the last host has not kept trying")
-			time.Sleep(10 * time.Minute) // until the other warnings have ended
+			assert.True(t, eventually(11*time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not return")
+			time.Sleep(10 * time.Minute) // until all warnings have ended
 		})
 	})
 }
 
 // The provider fails for some seconds, so the lock passes the healthy hosts, and reaches a host whose hook is broken for good.
 func TestLockLeavesABrokenHostSoon(t *testing.T) {
-	onEqualUnboundSites(t, func(t *testing.T, s script) {
+	story := func(t *testing.T, s script) {
 		healthy := s.hosts[:2]
 		broken := s.hosts[2]
 		s.preferForAll(healthy[0]) // so that it tries before the broken host
@@ -133,11 +143,38 @@ func TestLockLeavesABrokenHostSoon(t *testing.T) {
 			repairBroken := broken.killService(provider)
 			repair := eachOf(healthy, func(h *host) func() { return h.killService(provider) })
 			defer s.send(healthy[1])()
-			assert.Equal(t, []string{healthy[1].name, healthy[0].name, broken.name}, s.holdersDuring(50*sec))
+			assert.Equal(t, []string{healthy[1].name, healthy[0].name, broken.name}, s.holdersDuring(roundOfTries))
 			repair()
 			assert.True(t, eventually(time.Minute, func() bool { return slices.ContainsFunc(healthy, s.attachedTo) }), "it stays on the broken host")
 			repairBroken()
 			time.Sleep(10 * time.Minute) // until all warnings have ended
+		})
+	}
+	t.Run("without preempt", func(t *testing.T) { onEqualUnboundSites(t, story) })
+	t.Run("with preempt", func(t *testing.T) { onUnboundSites(t, story) })
+}
+
+// Consul calls the first host's dead service only a warning, and the provider fails while the address leaves that host.
+func TestAFailingHookSendsNoAddressBackToADeadService(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := unboundConfig(1 + int(seed))
+		cfg.Checks = shipped.Checks
+		for i := range cfg.VIPs {
+			cfg.VIPs[i].Require = []string{"web"}
+		}
+		s := newScript(t, seed, cfg, 2)
+		dead := s.hosts[0]
+		healthy := s.hosts[1]
+		s.preemptFor(dead)
+		s.perform(func() {
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(dead) }))
+			repair := eachOf(s.hosts, func(h *host) func() { return h.killService(provider) })
+			pass := dead.warn()
+			assert.Equal(t, []string{healthy.name}, s.holdersDuring(3*time.Minute))
+			repair()
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(healthy) }))
+			pass()
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(dead) }), "it does not return")
 		})
 	})
 }

@@ -30,7 +30,13 @@ const (
 	Stranger     Kind = "stranger"      // the machine with MAC answers for the address, and blocks the takeover
 	BacksOff     Kind = "backs-off"     // an attempt at the address has failed, and the host will try again
 	Unattached   Kind = "unattached"    // the hook that attaches the address has failed too often
+	// With preempt, UnattachedEarlier follows Unattached. Preempt still avoids the host, but a holder with another warning hands it
+	// the lock.
+	UnattachedEarlier Kind = "unattached-earlier"
 )
+
+// IsUnattached reports whether k is Unattached or UnattachedEarlier.
+func (k Kind) IsUnattached() bool { return k == Unattached || k == UnattachedEarlier }
 
 // Wrap gives err the meaning m, and keeps its text. err must not be nil.
 func (m Meaning) Wrap(err error) error {

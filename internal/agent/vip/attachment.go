@@ -3,6 +3,7 @@ package vip
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
 	"sync"
 	"time"
@@ -55,6 +56,7 @@ func (a *attachment) begin(hold context.Context, inPlace bool) (end func()) {
 	a.replace(&attempts{hold: hold, inPlace: inPlace, attached: inPlace || !hooked, tried: tried})
 	return func() {
 		tried()
+		a.warnings.holdEnded(a.config())
 		a.waiting.end(waitHooks)
 		a.replace(nil)
 	}
@@ -102,7 +104,7 @@ func (a *attachment) note(runs *attempts, err error) {
 	}
 	// A provider may refuse a request while it attaches another address to the same host. A group would meet that refusal on
 	// every host, so it is no reason to move.
-	awaitsTurn := a.warnings.groupAdvances(a.config(), runs.failedAt)
+	awaitsTurn := a.warnings.advances(a.config(), runs.failedAt)
 	runs.failures++
 	runs.failedAt = time.Now()
 	if runs.failures >= attachTries && !runs.inPlace && !awaitsTurn {
@@ -134,132 +136,183 @@ func (a *attachment) err() error {
 	return a.current.err
 }
 
-// A host whose hook fails to attach an address gets a warning, which lets other hosts go first. Each further warning lasts twice as
-// long as the one before, up to longestWarning.
-const longestWarning = time.Hour
-
-// shortestWarning returns how long the first warning lasts after the hook's last failure. Only the lock's holder can find out
-// whether its hook works again. A warning should be short, because the lock may wait meanwhile on a host whose hook is broken. But
-// with preempt the end of each warning brings the lock back, and another failure then takes a working address down.
-func shortestWarning(v *config.VIP) time.Duration {
-	if v.PreemptDelay > 0 {
-		return 10 * time.Minute
-	}
-	return time.Minute
-}
+// A host whose hook fails to attach an address gets a warning, which lets other hosts go first. Only the lock's holder can find out
+// whether its hook works again. So the warning is short at first, because the lock may wait meanwhile on a host whose hook is broken
+// for good.
+//
+// With preempt, the end of each warning brings the lock back, and another failure then takes a working address down. So the warning
+// has a second, longer phase, which is called lingering. In that phase preempt does not move the lock to this host, but a holder
+// with a warning does.
+//
+// Both phases count from the hook's last failure. Each time that a phase begins anew, it is twice as long, up to longestWarning.
+const (
+	shortestWarning   = time.Minute
+	shortestLingering = 10 * time.Minute
+	longestWarning    = time.Hour
+)
 
 // AttachWarnings are the warnings of a host whose hooks have failed to attach addresses. The addresses of a group share a warning,
 // so that they move together. It is safe for concurrent use.
 //
-// A warning, unlike a back-off, moves a lock only to a host that has no warning. So if the hook fails on all hosts, as when a
-// cloud provider's API is down, each host tries once. The lock then stays with the last host until another host's warning ends.
+// A warning, unlike a back-off, moves no lock to a host whose hook has just failed too. So if the hook fails on all hosts, as when a
+// cloud provider's API is down, each host tries once. The lock then stays with the last host until another host's warning ends or
+// only lingers.
 type AttachWarnings struct {
 	changed latest.Wake
 
-	mu         sync.Mutex // guards the following fields, and what they point to
-	byUnit     map[string]*attachWarning
-	firstRuns  map[string]int       // by group, how many of its addresses wait for the first result of their hook
-	attachedAt map[string]time.Time // by group, when the hook of one of its addresses last succeeded
+	mu    sync.Mutex       // guards the following field, and what it points to
+	units map[string]*unit // by the group's name, or else by the address; no group has the name of an address
 }
 
-// attachWarning is the warning of one address or group. The entry stays after the warning has expired, so that the next warning
-// lasts longer. Only a success of the hook removes the entry.
-type attachWarning struct {
-	addr   netip.Addr // the address whose hook has failed last
-	err    error
-	lasts  time.Duration
+// unit is a group, or an address that is in no group.
+type unit struct {
+	firstRuns  int       // how many of the addresses wait for the first result of their hook
+	attachedAt time.Time // when the hook of one of the addresses last succeeded
+
+	failedAddr netip.Addr // the address whose hook has caused the latest warning, until that hook succeeds
+	err        error      // the latest warning, or nil if it was lifted
+	fresh      period     // during which the warning has the kind Unattached
+	lingering  period     // with preempt; the warning has the kind UnattachedEarlier from the end of fresh until this period ends
+}
+
+// period is a stretch of time that is twice as long each time it begins anew. The zero period has never begun.
+type period struct {
+	length time.Duration
 	until  time.Time
-	expiry *time.Timer
+	timer  *time.Timer
+}
+
+func (p *period) running() bool { return time.Now().Before(p.until) }
+
+// renew lets the period last for its whole length from now on, and calls ended afterwards.
+func (p *period) renew(shortest time.Duration, ended func()) {
+	if !p.running() {
+		p.length = min(max(2*p.length, shortest), longestWarning)
+	}
+	p.stop()
+	p.until = time.Now().Add(p.length)
+	p.timer = time.AfterFunc(p.length, ended)
+}
+
+// stop ends the period early, and does not call the function that was given to renew.
+func (p *period) stop() {
+	if p.timer != nil {
+		p.timer.Stop()
+	}
+	p.until = time.Time{}
 }
 
 func newAttachWarnings() *AttachWarnings {
-	return &AttachWarnings{
-		changed:    latest.NewWake(),
-		byUnit:     map[string]*attachWarning{},
-		firstRuns:  map[string]int{},
-		attachedAt: map[string]time.Time{},
-	}
+	return &AttachWarnings{changed: latest.NewWake(), units: map[string]*unit{}}
 }
 
-// Changed fires when a warning has begun or ended. The agent must then call [VIP.Update] for its addresses.
+// Changed fires when a warning has begun, changed or ended. The agent must then call [VIP.Update] for its addresses.
 func (w *AttachWarnings) Changed() <-chan struct{} { return w.changed }
 
-// unitOf returns the key of an address's warning, which is its group or else the address itself. No group has the name of an
-// address.
-func unitOf(v *config.VIP) string { return cmp.Or(v.Group, v.Addr().String()) }
+// unitName returns the key of an address in AttachWarnings.units.
+func unitName(v *config.VIP) string { return cmp.Or(v.Group, v.Addr().String()) }
+
+// unitOf returns the unit of an address, and adds it if it is new. The caller holds the mutex.
+func (w *AttachWarnings) unitOf(v *config.VIP) *unit {
+	name := unitName(v)
+	if w.units[name] == nil {
+		w.units[name] = &unit{}
+	}
+	return w.units[name]
+}
 
 // of returns the warning of an address, or nil.
 func (w *AttachWarnings) of(v *config.VIP) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if one := w.byUnit[unitOf(v)]; one != nil && time.Now().Before(one.until) {
-		return one.err
+	switch u := w.units[unitName(v)]; {
+	case u == nil || u.err == nil:
+		return nil
+	case u.fresh.running():
+		return u.err
+	case u.lingering.running():
+		// The text must differ too, because a member key has one meaning for each text.
+		return kv.Meaning{Kind: kv.UnattachedEarlier}.Wrap(fmt.Errorf("at an earlier attempt: %w", u.err))
 	}
 	return nil
 }
 
 // beginFirstRun notes that an address waits for the first result of its hook, until end is called for the first time.
 func (w *AttachWarnings) beginFirstRun(v *config.VIP) (end func()) {
-	add := func(n int) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.firstRuns[v.Group] += n
-	}
-	add(1)
-	return sync.OnceFunc(func() { add(-1) })
-}
-
-// groupAdvances reports whether this host is still getting on with attaching the group of an address: the hook of one of the
-// group's addresses is in its first run, or has succeeded after the time since.
-func (w *AttachWarnings) groupAdvances(v *config.VIP, since time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return v.Group != "" && (w.firstRuns[v.Group] > 0 || w.attachedAt[v.Group].After(since))
+	u := w.unitOf(v)
+	u.firstRuns++
+	return sync.OnceFunc(func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		u.firstRuns--
+	})
+}
+
+// advances reports whether this host is making progress with the other addresses of an address's group: the hook of one of them
+// is in its first run, or has succeeded after the time since.
+func (w *AttachWarnings) advances(v *config.VIP, since time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	u := w.unitOf(v)
+	return u.firstRuns > 0 || u.attachedAt.After(since)
 }
 
 // failed begins or prolongs the warning of an address whose hook has failed too often.
 func (w *AttachWarnings) failed(v *config.VIP, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	one := w.byUnit[unitOf(v)]
-	if one == nil {
-		one = &attachWarning{expiry: time.AfterFunc(shortestWarning(v), w.changed.Set)}
-		w.byUnit[unitOf(v)] = one
+	u := w.unitOf(v)
+	u.failedAddr = v.Addr()
+	u.err = err
+	u.fresh.renew(shortestWarning, w.changed.Set)
+	if v.PreemptDelay > 0 {
+		u.lingering.renew(shortestLingering, w.changed.Set)
 	}
-	if !time.Now().Before(one.until) {
-		one.lasts = min(max(2*one.lasts, shortestWarning(v)), longestWarning)
-	}
-	one.addr = v.Addr()
-	one.err = err
-	one.until = time.Now().Add(one.lasts)
-	one.expiry.Reset(one.lasts)
 	w.changed.Set()
 }
 
-// succeeded removes the warning of an address whose hook has succeeded. A warning that another address of the group has caused
-// stays.
+// succeeded notes a success of an address's hook, and ends the warning that this hook has caused. A warning that another address
+// of the group has caused stays.
 func (w *AttachWarnings) succeeded(v *config.VIP) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.attachedAt[v.Group] = time.Now()
-	if one := w.byUnit[unitOf(v)]; one != nil && one.addr == v.Addr() {
-		one.expiry.Stop()
-		delete(w.byUnit, unitOf(v))
+	u := w.unitOf(v)
+	u.attachedAt = time.Now()
+	if u.failedAddr == v.Addr() {
+		u.failedAddr = netip.Addr{}
+		u.fresh.stop()
+		u.lingering.stop()
 		w.changed.Set()
 	}
 }
 
+// holdEnded lets the next warning be the shortest again, if the hook that failed last has succeeded since. A success alone is not
+// enough, because another address of the group may fail next. A group of which each host can attach only a part, as under a
+// provider's quota, would then move every minute for ever.
+func (w *AttachWarnings) holdEnded(v *config.VIP) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if u := w.unitOf(v); !u.failedAddr.IsValid() {
+		u.fresh.length = 0
+		u.lingering.length = 0
+	}
+}
+
 // lift ends the warning of an address whose lock this host has just acquired. An operator may have repaired the hook and moved the
-// address here, and the old warning would send the address away before the hook has run. lift reports whether there was a warning.
-// If so, the caller must call [VIP.Update] to take the warning off the lock.
+// address here, and the old warning would send the address away before the hook has run. lift reports whether the hook has failed
+// since its last success. If so, the caller must call [VIP.Update] to take the warning off the lock.
 func (w *AttachWarnings) lift(v *config.VIP) (had bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	one := w.byUnit[unitOf(v)]
-	if one == nil {
+	u := w.units[unitName(v)]
+	if u == nil || !u.failedAddr.IsValid() {
 		return false
 	}
-	one.until = time.Time{}
+	u.err = nil
+	// Leave the lingering period running, so that the tries during one outage of the provider renew it without doubling it.
+	u.fresh.stop()
 	w.changed.Set()
 	return true
 }

@@ -69,6 +69,54 @@ func TestWarningsOfAHookGrowLonger(t *testing.T) {
 	})
 }
 
+// The provider has room for only one address of the group, and each address gets that place in turn.
+func TestWarningsGrowLongerWhileAGroupIsAttachedInPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		group := []*VIP{f.unboundVIP("10.0.0.1/32", "web"), f.unboundVIP("10.0.0.2/32", "web")}
+		for i, minutes := range []time.Duration{1, 2, 4, 8} {
+			winner := group[i%2]
+			loser := group[1-i%2]
+			endWinner := winner.attachment.begin(t.Context(), false)
+			winner.attachment.reporter()(nil)
+			failHold(loser, attachTries)
+			endWinner()
+			time.Sleep(minutes*time.Minute - time.Second)
+			assert.Error(t, loser.terms().Warning)
+			time.Sleep(2 * time.Second)
+			assert.NoError(t, loser.terms().Warning)
+		}
+	})
+}
+
+func TestWithPreemptTheWarningOfAHookLingers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeVIP(nil)
+		v := f.unboundVIP("10.0.0.1/32", "")
+		v.Config().PreemptDelay = time.Second
+		warnings := f.vip.env.AttachWarnings
+		changesAfter := func(d time.Duration, from, to kv.Kind) {
+			time.Sleep(d - time.Second)
+			assert.Equal(t, from, kv.MeaningOf(v.terms().Warning).Kind)
+			<-warnings.Changed()
+			time.Sleep(2 * time.Second)
+			assert.Equal(t, to, kv.MeaningOf(v.terms().Warning).Kind)
+			assert.Len(t, warnings.Changed(), 1, "the agent must publish the change")
+		}
+		failHold(v, attachTries)
+		changesAfter(time.Minute, kv.Unattached, kv.UnattachedEarlier)
+
+		require.True(t, warnings.lift(v.Config()))
+		require.NoError(t, v.terms().Warning)
+		failHold(v, attachTries)
+		changesAfter(2*time.Minute, kv.Unattached, kv.UnattachedEarlier)
+		changesAfter(8*time.Minute-time.Second, kv.UnattachedEarlier, "") // a failure while it lingers does not double the time
+
+		failHold(v, attachTries)
+		changesAfter(20*time.Minute, kv.UnattachedEarlier, "")
+	})
+}
+
 func TestAHookThatTheEndOfItsHoldKillsHasNotFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newFakeVIP(nil).unboundVIP("10.0.0.1/32", "")

@@ -114,6 +114,7 @@ func TestLosses(t *testing.T) {
 		ineligible = `"ineligible":{"no such interface":["10.0.0.1"]}`
 		failing    = fit + `,"failing":{"hook attach: exit status 1":["10.0.0.1"]}`
 		gaveUp     = ranksLast + `,"warning":{"hook attach":["10.0.0.1"]},"meanings":{"hook attach":{"kind":"unattached"}}`
+		earlier    = ranksLast + `,"warning":{"hook attach":["10.0.0.1"]},"meanings":{"hook attach":{"kind":"unattached-earlier"}}`
 		blind      = `"pools":{"hidden_services":["shop"]}`
 	)
 	for _, tt := range []struct{ before, now, why string }{
@@ -124,6 +125,8 @@ func TestLosses(t *testing.T) {
 		{fit, failing, "hook attach: exit status 1"},
 		{fit, gaveUp, "hook attach"},
 		{gaveUp, gaveUp, ""},
+		{fit, earlier, "hook attach"},
+		{earlier, gaveUp, ""},
 		{fit, blind, "its ACL token may not read the service shop"},
 		{notFit, notFit, ""},
 		{notFit, fit, ""},

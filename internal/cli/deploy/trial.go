@@ -125,7 +125,7 @@ func losses(old kv.Member, before, now *kv.State, node string) (lost []loss) {
 			lost = append(lost, loss{name, now.WhyUnfit(name, node)})
 		case owner == node && now.WhyFailing(name) != "" && before.WhyFailing(name) == "":
 			lost = append(lost, loss{name, now.WhyFailing(name)})
-		case now.WarningMeans(name, node).Kind == kv.Unattached && before.WhyWarning(name, old.Node) == "":
+		case now.WarningMeans(name, node).Kind.IsUnattached() && before.WhyWarning(name, old.Node) == "":
 			lost = append(lost, loss{name, now.WhyWarning(name, node)})
 		}
 	}
