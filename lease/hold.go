@@ -16,11 +16,10 @@ import (
 // Hold is the caller's handle on a lock, from [Contender.Acquire] until [Hold.Release]. All methods except Release are safe for
 // concurrent use.
 type Hold struct {
-	Acquisition
-
 	maintainer *maintainer // nil after Release
 
 	// Set before Acquire returns, never changed afterwards.
+	acquired  Acquisition
 	contender *Contender
 	process   *Process
 	session   *session
@@ -64,8 +63,8 @@ type Acquisition struct {
 	Busy bool
 }
 
-// Acquired returns the hold's Acquisition, for callers that use the hold through an interface.
-func (h *Hold) Acquired() Acquisition { return h.Acquisition }
+// Acquired returns what this process found when it acquired the lock.
+func (h *Hold) Acquired() Acquisition { return h.acquired }
 
 // Context returns a context that ends when the caller has to stop serving. [Hold.Ended] then says why. The end of the context of
 // Acquire does not end it at once, because the lock is first transferred to a successor.
@@ -75,9 +74,9 @@ func (h *Hold) Context() context.Context { return h.ctx }
 // publishes took as the duration of the takeover. Later calls do nothing.
 func (h *Hold) Bound(took time.Duration) {
 	h.once.Do(func() {
-		h.moved = h.Previous.MovedFrom(h.TookFrom, took)
-		if h.Continued {
-			h.moved = h.Previous.Moved
+		h.moved = h.acquired.Previous.MovedFrom(h.acquired.TookFrom, took)
+		if h.acquired.Continued {
+			h.moved = h.acquired.Previous.Moved
 		}
 		close(h.bound)
 	})
@@ -185,7 +184,7 @@ const manyKeys = 2000
 func (h *Hold) confirmByKey(ctx context.Context, since time.Duration) {
 	p := h.process
 	v, _ := p.latest.Get()
-	arriving := h.Previous.State == kv.RecordHandover && !h.isBound()
+	arriving := h.acquired.Previous.State == kv.RecordHandover && !h.isBound()
 	if known, _ := h.known.Get(); known >= since || !arriving || v.State == nil || v.Count < manyKeys || !h.Certain() {
 		return
 	}
@@ -240,8 +239,8 @@ func (h *Hold) encounter(c kv.Contested, now time.Time) *kv.Contested {
 	c.By = h.process.Node()
 	c.Since = now
 	c.At = now
-	if h.Contested != nil && h.Contested.MAC == c.MAC {
-		c.Since = h.Contested.Since
+	if h.acquired.Contested != nil && h.acquired.Contested.MAC == c.MAC {
+		c.Since = h.acquired.Contested.Since
 	}
 	return &c
 }

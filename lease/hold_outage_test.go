@@ -139,12 +139,12 @@ func TestAKeeperResumes(t *testing.T) {
 			synctest.Sleep(9 * time.Second)
 			require.Empty(t, b.consul.Get(lockKey).Session)
 			if !returns {
-				assert.Equal(t, lock.Keeping, next.acquired().Before[0].Keep)
+				assert.Equal(t, lock.Keeping, next.acquired().acquired.Before[0].Keep)
 				return
 			}
 			b.consul.Put("p/.drain/h1", "", "")
 			again := b.holdLock(lock)
-			assert.Equal(t, lock.Keeping, again.acquired().Previous.Keep)
+			assert.Equal(t, lock.Keeping, again.acquired().acquired.Previous.Keep)
 			_ = again.ends(Transferred)
 		})
 	}
@@ -154,7 +154,7 @@ func TestASilentKeeperIsNamedUntilItRejoins(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.consul.Put(lockKey, `{"state":"held","node":"h2","keep":"0102030405ff","before":[{"node":"h3"}]}`, "")
 		served, ended := b.holdBy(func(h *Hold) {
-			h.Silent(h.Before, 5*time.Second)
+			h.Silent(h.acquired.Before, 5*time.Second)
 			h.Bound(0)
 		}, Result{})
 		<-served
@@ -362,7 +362,7 @@ func TestAHandoverSaysThatASilentKeeperHasLapsed(t *testing.T) {
 			held.Silent([]kv.Before{{Node: "h3", Keep: "0102030405ff"}}, lasts)
 			synctest.Sleep(time.Second)
 			h.stops("stopped by a test")
-			assert.Equal(t, []kv.Before{{Node: "h3", Keep: "0102030405ff", Lapsed: lapsed}}, next.acquired().Previous.Silent)
+			assert.Equal(t, []kv.Before{{Node: "h3", Keep: "0102030405ff", Lapsed: lapsed}}, next.acquired().acquired.Previous.Silent)
 		})
 	}
 }

@@ -53,7 +53,7 @@ func (m *maintainer) acquired(index uint64, sent, took time.Duration) *maintaine
 	m.records.committed = true
 	m.key.written.index = index
 	m.key.seen = max(m.key.seen, sent)
-	m.hold.Committed = took
+	m.hold.acquired.Committed = took
 	m.hold.known.Set(sent)
 	return m
 }
@@ -266,7 +266,7 @@ const (
 // pruneIn is how long after the bind the previous owners are removed from the record.
 func (m *maintainer) pruneIn() time.Duration {
 	delay := pruneDelay
-	if m.hold.Previous.State == kv.RecordHandover {
+	if m.hold.acquired.Previous.State == kv.RecordHandover {
 		delay = pruneSlot
 	}
 	return inSlot(delay)

@@ -38,7 +38,7 @@ func TestReleaseRequestTransfers(t *testing.T) {
 		b.consul.Put(requestKey, "h1\n", "")
 		got := next.acquired()
 		assert.Zero(t, time.Since(began))
-		assert.Equal(t, kv.RecordHandover, got.Previous.State)
+		assert.Equal(t, kv.RecordHandover, got.acquired.Previous.State)
 		err := h.ends(Transferred)
 		assert.ErrorContains(t, err, "requested")
 		assert.Nil(t, b.consul.Get(requestKey))
@@ -231,7 +231,7 @@ func TestReleaseRequestAlthoughTheTransferIsRefused(t *testing.T) {
 		b.consul.Put(requestKey, "h1", "")
 		h.ends(Released)
 		got := next.acquired()
-		assert.Equal(t, kv.RecordReleased, got.Previous.State)
+		assert.Equal(t, kv.RecordReleased, got.acquired.Previous.State)
 		b.consul.On(nil)
 	})
 }

@@ -47,16 +47,16 @@ func TestStopFirstTransfersAfterTheUnbind(t *testing.T) {
 	stoppingFirst(t, Result{}, func(end End, next *Hold) {
 		assert.Equal(t, Transferred, end.Kind)
 		assert.NotNil(t, end.Handover.At, "the function must not wait for ready")
-		assert.Equal(t, kv.RecordHandover, next.Previous.State)
-		assert.NotNil(t, next.Previous.At)
-		assert.Empty(t, next.Before, "no proof is needed")
+		assert.Equal(t, kv.RecordHandover, next.acquired.Previous.State)
+		assert.NotNil(t, next.acquired.Previous.At)
+		assert.Empty(t, next.acquired.Before, "no proof is needed")
 	})
 }
 
 func TestStopFirstDoesNotVouchForAFailedUnbind(t *testing.T) {
 	stoppingFirst(t, Result{Unclean: true}, func(_ End, next *Hold) {
-		require.Len(t, next.Before, 1)
-		assert.Equal(t, "h1", next.Before[0].Node)
+		require.Len(t, next.acquired.Before, 1)
+		assert.Equal(t, "h1", next.acquired.Before[0].Node)
 	})
 }
 

@@ -41,7 +41,7 @@ func (m *maintainer) nextTransfer(v observed, terms *Terms) kv.Transfer {
 // stand-in that has just returned the lock is not offered it again, or the lock would go back and forth.
 func (m *maintainer) standIn(v observed, terms *Terms) (to kv.Candidate, ok bool) {
 	node := m.hold.process.Node()
-	previous := m.hold.Previous
+	previous := m.hold.acquired.Previous
 	sentBack := previous.Hops > 0 && previous.From == node && previous.Fact == cause.Served
 	if terms.ServedBy == "" || terms.ServedBy == node || v.State == nil || m.hold.isBound() || sentBack {
 		return kv.Candidate{}, false

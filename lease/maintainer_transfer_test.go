@@ -67,13 +67,13 @@ func TestStopTransfers(t *testing.T) {
 		assert.ErrorContains(t, h.ended.Reason, "stopped by a test")
 		got := next.acquired()
 		assert.Zero(t, time.Since(began), "the successor does not wait for its position")
-		assert.Equal(t, kv.RecordHandover, got.Previous.State)
-		assert.Equal(t, "h1", got.Previous.From)
-		assert.NotEqual(t, newNonce(), got.Previous.Nonce)
-		assert.Equal(t, ours.Owner, got.Previous.Owner, "the owner whose frame to wait for")
+		assert.Equal(t, kv.RecordHandover, got.acquired.Previous.State)
+		assert.Equal(t, "h1", got.acquired.Previous.From)
+		assert.NotEqual(t, newNonce(), got.acquired.Previous.Nonce)
+		assert.Equal(t, ours.Owner, got.acquired.Previous.Owner, "the owner whose frame to wait for")
 		require.NotNil(t, h.ended.Handover)
-		assert.Equal(t, got.Previous, *h.ended.Handover, "both know the nonce")
-		assert.Regexp(t, "^[0-9a-f]{12}$", got.Previous.Nonce)
+		assert.Equal(t, got.acquired.Previous, *h.ended.Handover, "both know the nonce")
+		assert.Regexp(t, "^[0-9a-f]{12}$", got.acquired.Previous.Nonce)
 
 		synctest.Wait()
 		r := b.record()
@@ -126,11 +126,11 @@ func TestEndOfOneLockTransfersIt(t *testing.T) {
 					return
 				}
 				got := next.acquired()
-				assert.Equal(t, test.state, got.Previous.State)
-				assert.Equal(t, test.stopped, got.Previous.Stopped())
+				assert.Equal(t, test.state, got.acquired.Previous.State)
+				assert.Equal(t, test.stopped, got.acquired.Previous.Stopped())
 				if test.stopped {
 					assert.Zero(t, time.Since(began), "the successor does not wait for its position")
-					assert.Equal(t, "carrier lost", got.Previous.Reason)
+					assert.Equal(t, "carrier lost", got.acquired.Previous.Reason)
 				}
 				_ = next.release("done")
 			})
@@ -147,7 +147,7 @@ func TestSuccessorMayHaveServed(t *testing.T) {
 		b.consul.Put(lockKey, string(last.Encode()), "")
 		h := b.hold()
 		got := h.acquired()
-		assert.Equal(t, kv.Record{State: kv.RecordHeld, Node: "h2", TTL: "15s", Reason: "stopped during the handover from h3", Cause: "dead-process"}, got.Previous)
+		assert.Equal(t, kv.Record{State: kv.RecordHeld, Node: "h2", TTL: "15s", Reason: "stopped during the handover from h3", Cause: "dead-process"}, got.acquired.Previous)
 		h.stops("done")
 	})
 }
@@ -193,7 +193,7 @@ func TestTransferWithoutAnAnswer(t *testing.T) {
 				b.consul.On(nil)
 				require.NoError(t, b.stop())
 				got := next.acquired()
-				assert.NotEqual(t, kv.RecordReleased, got.Previous.State, "the successor must make sure")
+				assert.NotEqual(t, kv.RecordReleased, got.acquired.Previous.State, "the successor must make sure")
 			})
 		})
 	}
@@ -262,8 +262,8 @@ func TestTransferRefused(t *testing.T) {
 		h.stops("stopped by a test")
 		require.NotEqual(t, Transferred, h.ended.Kind)
 		got := next.acquired()
-		assert.Equal(t, kv.RecordReleased, got.Previous.State)
-		assert.Equal(t, "stopped by a test", got.Previous.Reason)
+		assert.Equal(t, kv.RecordReleased, got.acquired.Previous.State)
+		assert.Equal(t, "stopped by a test", got.acquired.Previous.Reason)
 	})
 }
 
@@ -278,7 +278,7 @@ func TestSuccessorDiesBeforeItBinds(t *testing.T) {
 		require.Contains(t, []EndKind{SessionLost, LockLost}, end.Kind, "what it sees first")
 		again := b.hold()
 		got := again.acquired()
-		assert.False(t, got.Previous.Stopped(), "the next owner must probe")
+		assert.False(t, got.acquired.Previous.Stopped(), "the next owner must probe")
 		again.stops("done")
 	})
 }
@@ -291,7 +291,7 @@ func TestLeavingMemberIsNoSuccessor(t *testing.T) {
 		h.stops("stopped")
 		require.NotEqual(t, Transferred, h.ended.Kind)
 		got := next.acquired()
-		assert.Equal(t, kv.RecordReleased, got.Previous.State)
+		assert.Equal(t, kv.RecordReleased, got.acquired.Previous.State)
 	})
 }
 
@@ -303,10 +303,10 @@ func TestPin(t *testing.T) {
 
 		b.consul.Put("p/10.77.0.100/pin", "h2\n", "")
 		got := next.acquired()
-		assert.Equal(t, kv.RecordHandover, got.Previous.State)
+		assert.Equal(t, kv.RecordHandover, got.acquired.Previous.State)
 		h.ends(Transferred)
 		require.NotNil(t, h.ended.Handover)
-		assert.Equal(t, got.Previous.Nonce, h.ended.Handover.Nonce)
+		assert.Equal(t, got.acquired.Previous.Nonce, h.ended.Handover.Nonce)
 
 		// No other node takes it, even if its node leaves.
 		again := b.hold()
@@ -355,7 +355,7 @@ func TestNoTransferBeforeTheLockIsServed(t *testing.T) {
 		cancel(errors.New("stopped"))
 		require.Equal(t, Stopped, (<-ended).Kind)
 		got := successor.acquired()
-		assert.Equal(t, kv.RecordHeld, got.Previous.State, "the next owner must probe")
+		assert.Equal(t, kv.RecordHeld, got.acquired.Previous.State, "the next owner must probe")
 		successor.stops("done")
 		next.stops("done")
 		require.NoError(t, o.stop())

@@ -302,7 +302,7 @@ func TestADrainedOwnerKeepsALockThatItTookBack(t *testing.T) {
 	bubble(t, func(b *instance) {
 		withDeadSuccessor(b, func(func()) { b.consul.Put("p/.drain/h1", "", "") }, func() {})
 		h := b.hold()
-		assert.Equal(t, []kv.Before{{Node: "h2", TTL: ttl.String()}}, h.acquired().Before)
+		assert.Equal(t, []kv.Before{{Node: "h2", TTL: ttl.String()}}, h.acquired().acquired.Before)
 		synctest.Sleep(5 * time.Second)
 		assert.Empty(t, h.lost, "the lock does not go to that host again")
 		h.stops("done")

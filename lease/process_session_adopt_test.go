@@ -80,7 +80,7 @@ func TestAdoption(t *testing.T) {
 		unchecked.Ineligible = errRestarting // for any reason
 		h := b.holdLock(unchecked)
 		held := h.acquired()
-		require.True(t, held.Inherited && held.Continued && held.Certain())
+		require.True(t, held.acquired.Inherited && held.acquired.Continued && held.Certain())
 		b.process.Settle()
 		synctest.Sleep(5 * ttl)
 		require.Equal(t, before, b.consul.Get(lockKey), "the lock was written")
@@ -149,8 +149,8 @@ func TestAdoptedLockThatIsNotContinued(t *testing.T) {
 			succeeding(t, change, func(b *instance, _ *Inheritance, _ string) {
 				h := b.hold()
 				held := h.acquired()
-				require.True(t, held.Inherited)
-				require.False(t, held.Continued)
+				require.True(t, held.acquired.Inherited)
+				require.False(t, held.acquired.Continued)
 				h.release("done")
 			})
 		})

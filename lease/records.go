@@ -17,11 +17,11 @@ type records struct {
 // stolenFrom marks the record as a steal from node. If that node is alive, it can then tell the steal from an unexplained loss
 // of its lock.
 func (r *records) stolenFrom(node string) {
-	r.hold.TookFrom = node
+	r.hold.acquired.TookFrom = node
 	r.current.TookFrom = node
 	r.current.Reason = kv.ReasonHostDead
 	r.current.Cause = string(cause.DeadHost)
-	r.current.Moved = r.hold.Previous.MovedFrom(node, 0)
+	r.current.Moved = r.hold.acquired.Previous.MovedFrom(node, 0)
 }
 
 // namesTooMany reports whether the record of a bound address names a host that cannot have it any more.
@@ -50,7 +50,7 @@ func (r *records) knownSilent() []kv.Before { return r.previousOwners().Without(
 // previousOwners returns the other hosts that may have the address now.
 func (r *records) previousOwners() kv.PreviousOwners {
 	if !r.hold.isBound() {
-		return r.hold.Previous.PreviousOwners()
+		return r.hold.acquired.Previous.PreviousOwners()
 	}
 	silent, _ := r.hold.silent.get()
 	return silent
@@ -105,8 +105,8 @@ func (r *records) takenBack(v *kv.State, handover kv.Record, stopping bool) kv.R
 // final is the record with which the lock is released.
 func (r *records) final(reason error, result Result) kv.Record {
 	hold := r.hold
-	if result.clean() && !hold.isBound() && hold.Previous.State != kv.RecordUnknown {
-		unserved := hold.Previous.Unserved()
+	if result.clean() && !hold.isBound() && hold.acquired.Previous.State != kv.RecordUnknown {
+		unserved := hold.acquired.Previous.Unserved()
 		unserved.Unheard = r.current.Unheard // after a steal, no lock must be transferred to the dead host
 		return unserved
 	}

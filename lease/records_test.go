@@ -31,7 +31,7 @@ func TestARecordNamesTheOwnersBeforeUntilTheAddressIsBound(t *testing.T) {
 		before := []kv.Before{{Node: "h9", MAC: "02:00:00:00:00:09", TTL: "15s"}}
 		bind := make(chan struct{})
 		go b.run(ours, func(_ context.Context, h *Hold) Result {
-			assert.Equal(t, before, h.Before)
+			assert.Equal(t, before, h.acquired.Before)
 			<-bind
 			h.Bound(0)
 			<-bind
@@ -70,7 +70,7 @@ func TestAnOwnerThatDoesNotBindProvesNoRelease(t *testing.T) {
 				next := o.holdLock(ours)
 				synctest.Sleep(5 * time.Second)
 				h.stops("done")
-				assert.Contains(t, next.acquired().Before, kv.Before{}, "somebody unknown")
+				assert.Contains(t, next.acquired().acquired.Before, kv.Before{}, "somebody unknown")
 				next.stops("done")
 				require.NoError(t, o.stop())
 			})
@@ -90,7 +90,7 @@ func TestTheOwnersBeforeAreNotForgotten(t *testing.T) {
 		require.Equal(t, SessionLost, (<-ended).Kind)
 		got := next.acquired()
 		var nodes []string
-		for _, before := range got.Before {
+		for _, before := range got.acquired.Before {
 			nodes = append(nodes, before.Node)
 		}
 		assert.Equal(t, []string{"h1", "h9"}, nodes)
@@ -175,25 +175,25 @@ func TestATransferToAnIneligibleMember(t *testing.T) {
 				switch test.owner {
 				case "h1":
 					got = back.acquired()
-					assert.Equal(t, 1, got.Previous.Hops)
-					assert.Empty(t, got.Previous.Nonce, "there is nobody to speak to")
+					assert.Equal(t, 1, got.acquired.Previous.Hops)
+					assert.Empty(t, got.acquired.Previous.Nonce, "there is nobody to speak to")
 				case "another":
 					select {
 					case got = <-last.held:
 					case got = <-back.held:
 					}
-					assert.Equal(t, 1, got.Previous.Hops)
-					assert.Equal(t, "0123456789ab", got.Previous.Nonce, "the owner knows no other")
-					assert.True(t, got.Previous.Stopped())
+					assert.Equal(t, 1, got.acquired.Previous.Hops)
+					assert.Equal(t, "0123456789ab", got.acquired.Previous.Nonce, "the owner knows no other")
+					assert.True(t, got.acquired.Previous.Stopped())
 				default:
 					select {
 					case got = <-last.held:
 					case got = <-back.held:
 					}
-					assert.Equal(t, kv.RecordHeld, got.Previous.State)
-					assert.Equal(t, "h1", got.Before[0].Node, "h1 may still serve")
+					assert.Equal(t, kv.RecordHeld, got.acquired.Previous.State)
+					assert.Equal(t, "h1", got.acquired.Before[0].Node, "h1 may still serve")
 				}
-				assert.Equal(t, test.from, got.Previous.From)
+				assert.Equal(t, test.from, got.acquired.Previous.From)
 				_ = last.release("done")
 				_ = back.release("done")
 				require.NoError(t, third.stop())
@@ -214,7 +214,7 @@ func TestOurOwnRecordProvesNothing(t *testing.T) {
 		b.consul.Put(lockKey, string(snapshot.Value), snapshot.Session)
 		next.ends(LockLost)
 		h = b.hold()
-		assert.Contains(t, h.acquired().Before, kv.Before{}, "somebody unknown")
+		assert.Contains(t, h.acquired().acquired.Before, kv.Before{}, "somebody unknown")
 		h.stops("done")
 	})
 }
@@ -224,7 +224,7 @@ func TestPreviousOwnersOfADeletedKey(t *testing.T) {
 	trio(t, func(c *cluster) {
 		c.h1.consul.Delete(lockKey)
 		got := c.second.acquired()
-		assert.Equal(t, []kv.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}, {Node: "h3", TTL: "30s"}}, got.Before)
+		assert.Equal(t, []kv.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}, {Node: "h3", TTL: "30s"}}, got.acquired.Before)
 		assert.Equal(t, LockLost, (<-c.owner.result).Kind)
 	})
 }
@@ -245,7 +245,7 @@ func TestTheRecordTellsOfTheMove(t *testing.T) {
 // Otherwise the dead host would be a successor again, for all locks.
 func TestAStealThatEndsUnservedStillMarksTheDeadHost(t *testing.T) {
 	mark := &kv.Unheard{Node: "h9", Member: 7}
-	r := records{hold: &Hold{Previous: kv.ParseRecord([]byte(dead))}, current: kv.Record{Unheard: mark}}
+	r := records{hold: &Hold{acquired: Acquisition{Previous: kv.ParseRecord([]byte(dead))}}, current: kv.Record{Unheard: mark}}
 	final := r.final(errors.New("stopped"), Result{})
 	assert.Equal(t, "h9", final.Node)
 	assert.Equal(t, mark, final.Unheard)
@@ -346,7 +346,7 @@ func (c *chain) hold() {
 	t := c.acquire()
 	h, r := t.hold, &t.records
 	c.check(h)
-	if h.Previous.State != kv.RecordHandover || !c.oneIn(3) { // a successor writes its record later
+	if h.acquired.Previous.State != kv.RecordHandover || !c.oneIn(3) { // a successor writes its record later
 		c.write("acquired", r.current)
 	}
 	if !c.oneIn(3) {
@@ -374,8 +374,8 @@ func (c *chain) hold() {
 
 // bind does what the agent does. Each owner that is probed either proves its release or is silent.
 func (c *chain) bind(h *Hold, r *records) {
-	silent := slices.Clone(h.Previous.Silent)
-	for _, b := range h.Before {
+	silent := slices.Clone(h.acquired.Previous.Silent)
+	for _, b := range h.acquired.Before {
 		if b.Node == "" || c.oneIn(2) {
 			silent = append(silent, b)
 		} else {
@@ -395,9 +395,9 @@ func (c *chain) bind(h *Hold, r *records) {
 // check requires that a new owner knows of every other host that may have the address. It must
 // probe them unless the address comes from an owner that has not released the lock.
 func (c *chain) check(h *Hold) {
-	known := h.Before
-	if h.Previous.State == kv.RecordHandover || h.Previous.State == kv.RecordHeld {
-		known = slices.Concat(known, h.Previous.Silent)
+	known := h.acquired.Before
+	if h.acquired.Previous.State == kv.RecordHandover || h.acquired.Previous.State == kv.RecordHeld {
+		known = slices.Concat(known, h.acquired.Previous.Silent)
 	}
 	delete(c.kernels, h.process.Node()) // an owner removes its own leftover
 	for node, until := range c.kernels {

@@ -103,7 +103,7 @@ func (w *waiter) newHold(v observed, s *session, previous kv.Record, terms *Term
 		record.Before = []kv.Before{{}}
 	}
 	hold := &Hold{
-		Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant,
+		acquired:  Acquisition{Previous: previous, Before: previous.MayAnswer(), Contested: w.contested, Vacant: vacant},
 		contender: w.Contender, process: p, session: s, bound: make(chan struct{}), silent: silentOwners{process: p, began: v.Index},
 	}
 	key := ownedKey{process: p, session: s, name: w.lock.Name, log: w.log, known: &hold.known, terms: &w.terms, written: writeID{history: v.History}, seen: v.sent}
@@ -121,11 +121,11 @@ func (w *waiter) holdAdopted(terms *Terms) *maintainer {
 	w.remember(l)
 	m := w.newHold(from.keys, from.session, unlessRestored(from.keys.State, l.Record, l.Index), terms)
 	m.key.written.index = l.Index
-	m.hold.Inherited = true
-	m.hold.Busy = from.keys.Busy(w.lock.Name, w.process.Node())
+	m.hold.acquired.Inherited = true
+	m.hold.acquired.Busy = from.keys.Busy(w.lock.Name, w.process.Node())
 	m.hold.known.Set(from.keys.proved)
 	if continues(l, &w.lock) {
-		m.hold.Continued = true
+		m.hold.acquired.Continued = true
 		m.hold.silent.began = l.Index
 		m.records.current = l.Record
 		m.records.committed = true
@@ -307,8 +307,8 @@ func (w *waiter) steal(ctx context.Context, v observed, s *session, l kv.Lock, t
 	switch {
 	case err == nil:
 		w.failures.Record(nil)
-		w.log.Warn("lock taken from a host that does not answer", "node", m.hold.TookFrom, "commit", (answered - sent).String())
-		m.hold.Answered = true
+		w.log.Warn("lock taken from a host that does not answer", "node", m.hold.acquired.TookFrom, "commit", (answered - sent).String())
+		m.hold.acquired.Answered = true
 		p.outrankVictim(terms.Group)
 		return m.acquired(index, sent, answered-sent), retryNow
 	case ctx.Err() != nil:
@@ -349,11 +349,11 @@ func (w *waiter) holdStolen(v observed, s *session, l kv.Lock, terms *Terms) *ma
 	m.records.current = l.Record
 	m.records.committed = true
 	m.key.written.index = l.Index
-	m.hold.TookFrom = l.Record.TookFrom
-	m.hold.Committed = w.process.now() - a.sent
+	m.hold.acquired.TookFrom = l.Record.TookFrom
+	m.hold.acquired.Committed = w.process.now() - a.sent
 	m.hold.known.Set(v.known)
 	w.process.outrankVictim(terms.Group)
-	w.log.Warn("lock taken from a host that does not answer, confirmed late", "node", m.hold.TookFrom)
+	w.log.Warn("lock taken from a host that does not answer, confirmed late", "node", m.hold.acquired.TookFrom)
 	return m
 }
 

@@ -67,7 +67,7 @@ func TestALockIsKnownAsOfWhenItsWriteLeft(t *testing.T) {
 		})
 		h := b.hold()
 		held := h.acquired()
-		require.Equal(t, busyFor, held.Committed)
+		require.Equal(t, busyFor, held.acquired.Committed)
 		known, _ := held.known.Get()
 		assert.Equal(t, held.Now(), known)
 		h.stops("done")

@@ -84,7 +84,7 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 			lock, began := unfit(true), time.Now()
 			lock.Serving = true
 			h := b.holdLock(lock)
-			assert.Equal(t, kv.ParseRecord([]byte(record)), h.acquired().Previous, name)
+			assert.Equal(t, kv.ParseRecord([]byte(record)), h.acquired().acquired.Previous, name)
 			assert.Zero(t, time.Since(began), name)
 			_ = h.release("done")
 		})
@@ -96,8 +96,8 @@ func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
 		b.holdLock(ours).acquired()
 		v := observed{State: &kv.State{Members: map[string]kv.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
 		for reason, want := range map[error]bool{kv.ErrServed: false, kv.ErrUnfit: true} {
-			h := &Hold{process: b.process, Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1}}
-			h.Previous.Explain(reason)
+			h := &Hold{process: b.process, acquired: Acquisition{Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1}}}
+			h.acquired.Previous.Explain(reason)
 			_, transfers := (&maintainer{lock: &Lock{Name: vip}, hold: h}).standIn(v, &Terms{ServedBy: "h2"})
 			assert.Equal(t, want, transfers, reason)
 		}
@@ -118,8 +118,8 @@ func TestAnUnboundHolderTransfersToTheNodeThatServes(t *testing.T) {
 		o := b.second()
 		next := o.holdLock(serving)
 		got := next.acquired()
-		assert.True(t, got.Previous.Stopped(), "h1 sends no released frame")
-		assert.Equal(t, []kv.Before{{Node: "h3"}}, got.Before)
+		assert.True(t, got.acquired.Previous.Stopped(), "h1 sends no released frame")
+		assert.Equal(t, []kv.Before{{Node: "h3"}}, got.acquired.Before)
 		end := receive(t, ended, "the end of the hold")
 		assert.Equal(t, Transferred, end.Kind)
 		require.ErrorIs(t, end.Reason, kv.ErrServed)
@@ -190,10 +190,10 @@ func TestFreeLeavesTheHolderInTheRecord(t *testing.T) {
 
 		c.h3.process.Free(c.h3.t.Context(), vip, index, assert.AnError)
 		got := c.second.acquired()
-		assert.Equal(t, []kv.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.Before, "it needs a proof")
-		assert.Empty(t, got.TookFrom)
-		assert.Equal(t, assert.AnError.Error(), got.Previous.Reason)
-		assert.Equal(t, "h1", got.Previous.Unheard.Node)
+		assert.Equal(t, []kv.Before{{Node: "h1", Owner: ours.Owner, TTL: "30s"}}, got.acquired.Before, "it needs a proof")
+		assert.Empty(t, got.acquired.TookFrom)
+		assert.Equal(t, assert.AnError.Error(), got.acquired.Previous.Reason)
+		assert.Equal(t, "h1", got.acquired.Previous.Unheard.Node)
 		<-c.owner.result
 	})
 }

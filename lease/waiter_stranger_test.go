@@ -20,7 +20,7 @@ func TestAHandoverNamesAToleratedStranger(t *testing.T) {
 			held.Tolerated(stranger)
 			synctest.Sleep(after)
 			h.stops("stopped by a test")
-			got := next.acquired().Contested
+			got := next.acquired().acquired.Contested
 			require.Equal(t, named, got != nil && got.MAC == stranger, "after %s: %v", after, got)
 		})
 	}
@@ -33,7 +33,7 @@ const stranger = "02:00:00:00:00:66"
 func (b *instance) meet() (before *kv.Contested) {
 	b.t.Helper()
 	end := b.run(ours, func(_ context.Context, h *Hold) Result {
-		before = h.Contested
+		before = h.acquired.Contested
 		tries := 0
 		if before != nil {
 			tries = before.Tries + 1
@@ -78,7 +78,7 @@ func TestContestedIsForgotten(t *testing.T) {
 		synctest.Sleep(9 * time.Minute)
 		h.stops("stopped")
 		got := next.acquired()
-		require.NotNil(t, got.Contested, "another owner")
+		require.NotNil(t, got.acquired.Contested, "another owner")
 		synctest.Sleep(2 * time.Minute)
 		_ = next.release("done")
 		assert.Nil(t, b.record().Contested)
@@ -136,8 +136,8 @@ func TestASilentStrangerEndsTheBackoff(t *testing.T) {
 					holdWhile(b.t.Context(), c, func(_ context.Context, h *Hold) Result {
 						waits = append(waits, time.Since(began).Round(s))
 						assert.False(b.t, asking, "the question outlasts the wait")
-						assert.True(b.t, h.Vacant, "another machine may have replaced the stranger")
-						return Result{Reason: assert.AnError, Contested: &kv.Contested{MAC: stranger, Tries: h.Contested.Tries + 1}}
+						assert.True(b.t, h.acquired.Vacant, "another machine may have replaced the stranger")
+						return Result{Reason: assert.AnError, Contested: &kv.Contested{MAC: stranger, Tries: h.acquired.Contested.Tries + 1}}
 					})
 				}
 				assert.Equal(b.t, tt.waits, waits)
