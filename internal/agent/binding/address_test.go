@@ -1,18 +1,13 @@
 package binding
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/consul-vip/consul-vip/internal/testkit/source"
 )
 
 // A verdict implements Permit with fixed answers.
@@ -122,23 +117,5 @@ func TestAnAdoptedLeftoverIsExtendedOnlyWithinItsLifetime(t *testing.T) {
 
 // "Why there is one owner" in docs/internals/protocol.md rests on this. Other packages cannot reach these methods.
 func TestOnlyPutGivesAnAddressALifetime(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	require.NoError(t, err)
-	var callers []string
-	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		require.NoError(t, err)
-		function := ""
-		for node := range ast.Preorder(file) {
-			switch n := node.(type) {
-			case *ast.FuncDecl:
-				function = n.Name.Name
-			case *ast.SelectorExpr:
-				if slices.Contains([]string{"Bind", "Refresh", "Extend"}, n.Sel.Name) {
-					callers = append(callers, function+": "+n.Sel.Name)
-				}
-			}
-		}
-	}
-	assert.ElementsMatch(t, []string{"Put: Bind", "Put: Refresh", "Put: Extend"}, callers)
+	assert.ElementsMatch(t, []string{"Put: Bind", "Put: Refresh", "Put: Extend"}, source.Uses(t, "Bind", "Refresh", "Extend"))
 }

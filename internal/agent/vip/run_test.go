@@ -2,10 +2,6 @@ package vip
 
 import (
 	"context"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +12,7 @@ import (
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
+	"github.com/consul-vip/consul-vip/internal/testkit/source"
 	"github.com/consul-vip/consul-vip/lease"
 )
 
@@ -102,24 +99,9 @@ func TestOnLossAsCurrentlyConfigured(t *testing.T) {
 // The unbind precedes the release of the lock because contend calls Release after serve has returned. "Why there is one owner" in
 // docs/internals/protocol.md rests on this.
 func TestOnlyTheLoopReleasesTheLock(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	require.NoError(t, err)
-	var uses []string
-	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		require.NoError(t, err)
-		function := ""
-		for node := range ast.Preorder(file) {
-			switch n := node.(type) {
-			case *ast.FuncDecl:
-				function = n.Name.Name
-			case *ast.SelectorExpr:
-				if n.Sel.Name == "Release" || (function == "contend" && n.Sel.Name == "serve") {
-					uses = append(uses, function+": "+n.Sel.Name)
-				}
-			}
-		}
-	}
+	uses := slices.DeleteFunc(source.Uses(t, "serve", "Release"), func(use string) bool {
+		return strings.HasSuffix(use, ": serve") && use != "contend: serve" // other types have a method serve too
+	})
 	assert.Equal(t, []string{"contend: serve", "contend: Release"}, uses)
 }
 
