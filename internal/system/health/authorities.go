@@ -11,12 +11,17 @@ import (
 	"time"
 )
 
+// storePause is how long a check leaves the host's store alone after a look that has found no new CA. A check whose server has an
+// unknown CA fails several times a second, and a store has hundreds of files.
+const storePause = 2 * time.Second
+
 // authorities are the CAs that a check trusts. Package x509 reads the host's store only once in a process, and has no call that
 // reads it again (golang.org/issue/41888). The zero value trusts what x509 has read. It is safe for concurrent use.
 type authorities struct {
-	mu     sync.Mutex        // guards all following fields
-	pool   *x509.CertPool    // nil: that of x509
-	digest [sha256.Size]byte // what versionOf returned when the store was read last
+	mu       sync.Mutex        // guards all following fields
+	pool     *x509.CertPool    // nil: that of x509
+	digest   [sha256.Size]byte // what versionOf returned when the store was read last
+	pauseEnd time.Time         // see storePause
 }
 
 // current returns the value for [tls.Config].RootCAs.
@@ -26,15 +31,28 @@ func (a *authorities) current() *x509.CertPool {
 	return a.pool
 }
 
-// refresh reads the host's store again if its files have changed, and returns the new value of current. That is the same pool if
-// the store has no new CA.
+// refresh looks for new CAs in the host's store, and returns the new value of current. That is the same pool if it has found none.
+// It does not look during a storePause.
 func (a *authorities) refresh() *x509.CertPool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if time.Now().Before(a.pauseEnd) {
+		return a.pool
+	}
+	before := a.pool
+	a.read()
+	if a.pool == before {
+		a.pauseEnd = time.Now().Add(storePause)
+	}
+	return a.pool
+}
+
+// read replaces the pool if the files of the store have changed, and hold other CAs than the pool. The caller holds the mutex.
+func (a *authorities) read() {
 	files := storeFiles()
 	digest := versionOf(files)
 	if digest == a.digest {
-		return a.pool
+		return
 	}
 	a.digest = digest
 	atStart, err := x509.SystemCertPool()
@@ -50,7 +68,6 @@ func (a *authorities) refresh() *x509.CertPool {
 	if !pool.Equal(cmp.Or(a.pool, atStart)) {
 		a.pool = pool
 	}
-	return a.pool
 }
 
 // storeFiles returns the paths of the host's store, of which some may not exist. SSL_CERT_FILE and SSL_CERT_DIR replace the places that
@@ -67,7 +84,7 @@ func storeFiles() []string {
 }
 
 // versionOf returns a value that changes when one of the files does. It reads none of them, because a check that keeps failing
-// calls it in every run.
+// keeps calling it.
 func versionOf(files []string) [sha256.Size]byte {
 	var text []byte
 	for _, file := range files {

@@ -17,6 +17,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -83,33 +84,40 @@ func TestNewCACountsWithoutARestart(t *testing.T) {
 	bundle, single := ownStore(t)
 	s := newRenewedSite(t)
 	for _, file := range []string{bundle, bundle, single, single} {
-		ca := s.renew(t, "db.test")
-		require.ErrorContains(t, s.check(t.Context()), "unknown authority", "the host does not trust the CA yet")
-		require.NoError(t, os.WriteFile(file, ca, 0o600))
+		require.NoError(t, os.WriteFile(file, s.renew(t, "db.test"), 0o600))
 		require.NoError(t, s.check(t.Context()))
 		assert.Equal(t, 1, s.handshakesOfARun(t))
 	}
+
+	ca := s.renew(t, "db.test")
+	require.ErrorContains(t, s.check(t.Context()), "unknown authority", "the host does not trust the CA yet")
+	require.NoError(t, os.WriteFile(bundle, ca, 0o600))
+	time.Sleep(storePause)
+	require.NoError(t, s.check(t.Context()))
 }
 
-// A check whose server has an unknown CA looks at the store in every run, and a host's store has about a megabyte.
-func TestUnchangedStoreIsNotReadAgain(t *testing.T) {
+// A check whose server has an unknown CA fails in every run, and a host's store has about a megabyte.
+func TestUnchangedStoreCostsLittle(t *testing.T) {
 	const size = 4 << 20
 	bundle, _ := ownStore(t)
+	ca := newRenewedSite(t).renew(t, "db.test")
 	require.NoError(t, os.WriteFile(bundle, make([]byte, size), 0o600))
-	require.NoError(t, os.Chtimes(bundle, time.Time{}, time.Now().Add(-time.Hour)))
-	s := newRenewedSite(t)
-	ca := s.renew(t, "db.test")
-	require.ErrorContains(t, s.check(t.Context()), "unknown authority")
+	synctest.Test(t, func(t *testing.T) {
+		var trusted authorities
+		require.Nil(t, trusted.refresh())
 
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	require.ErrorContains(t, s.check(t.Context()), "unknown authority")
-	runtime.ReadMemStats(&after)
-	assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(size), "bytes that a run allocates")
+		time.Sleep(storePause)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		require.Nil(t, trusted.refresh())
+		runtime.ReadMemStats(&after)
+		assert.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(size), "bytes that a look allocates")
 
-	require.NoError(t, os.WriteFile(bundle, ca, 0o600))
-	require.NoError(t, os.Chtimes(bundle, time.Time{}, time.Now().Add(-time.Minute)))
-	require.NoError(t, s.check(t.Context()))
+		require.NoError(t, os.WriteFile(bundle, ca, 0o600))
+		assert.Nil(t, trusted.refresh(), "it looks again during the pause")
+		time.Sleep(storePause)
+		assert.NotNil(t, trusted.refresh())
+	})
 }
 
 func TestCertificateChangesBetweenTheHeaderAndTheAddress(t *testing.T) {
