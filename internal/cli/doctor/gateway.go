@@ -22,7 +22,7 @@ func gateways(f *Facts) (findings []Finding) {
 			}
 			if gateway, nodes := f.gatewayOfOthers(l, family); len(nodes) > 0 {
 				findings = append(findings, Finding{
-					Status: Warning, Found: fmt.Sprintf("%s has no %s gateway here, but has one on %s", l.Name, family, list(nodes)),
+					Status: Warning, Found: fmt.Sprintf("%s has no %s default gateway here, but has one on %s", l.Name, family, list(nodes)),
 					Cost: fmt.Sprintf("clients of other subnets may get no answer while this host has %s", list(routed)),
 					Fix:  fmt.Sprintf("add a default route via %s on %s; beside another default route, give it a routing table of its own", gateway, l.Name),
 				})

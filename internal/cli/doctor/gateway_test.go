@@ -35,10 +35,10 @@ func TestGateway(t *testing.T) {
 	nothing := func(*Facts) {}
 	expect(t, "gateway", map[string]situation{
 		"nobody has one":            {nothing, OK, ""},
-		"only the others":           {othersHave(router, nothing), Warning, "eth0 has no IPv4 gateway here, but has one on h2, h3"},
+		"only the others":           {othersHave(router, nothing), Warning, "eth0 has no IPv4 default gateway here, but has one on h2, h3"},
 		"the cure":                  {othersHave(router, nothing), Warning, "default route via 10.77.0.1 on eth0"},
 		"this host has another":     {othersHave(router, func(f *Facts) { f.Links[0].Identity.Gateway = ip("10.77.0.2") }), OK, ""},
-		"IPv6":                      {othersHave("fe80::99", func(f *Facts) { f.serve(vip6 + "/128") }), Warning, "no IPv6 gateway"},
+		"IPv6":                      {othersHave("fe80::99", func(f *Facts) { f.serve(vip6 + "/128") }), Warning, "no IPv6 default gateway"},
 		"of the other family":       {othersHave("fe80::99", nothing), OK, ""},
 		"a link-local address":      {othersHave("fe80::99", func(f *Facts) { f.serve("fe80::100/64") }), OK, ""},
 		"this host is the router":   {othersHave("10.77.0.11", nothing), OK, ""},
