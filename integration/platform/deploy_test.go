@@ -292,7 +292,7 @@ func TestDeployBesideTrouble(t *testing.T) {
 		d.succeedsAsAdmin("consul-vip move 10.77.0.100 -to=h1")
 		write(h1, "/etc/primary", "")
 		primary := siteWith(`require = ["primary"]`, siteAddresses[0]) + `check "primary" { command = ["/usr/bin/test", "-e", "/etc/primary"] }`
-		d.Regexp(`h[23] can no longer serve .*\n.* replicas, add -force`, d.fails(primary))
+		d.Regexp(`h[23] can no longer serve .*\n.* run the command again.\n.* replicas, add -force`, d.fails(primary))
 		d.passesUnnoticed(`(?s)(Warning: h[23] can no longer serve .*){2}h1 serves`, primary, "-force")
 		d.passesUnnoticed(allPass, site)
 	})

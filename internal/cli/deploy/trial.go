@@ -143,11 +143,13 @@ func whyUnasked(p kv.Pools) string {
 	return "its agent does not ask for the address"
 }
 
-// withWayOut adds -force to the reason for a revert, if the operator may have meant what happened. An agent that is not ready
-// is never meant.
+// withWayOut adds the ways out to the reason for a revert, if a host can no longer serve an address. The configuration may be
+// wrong, the host's service may have failed by chance, or the operator may intend the failure. An agent that is not ready gets no
+// such advice, because nobody intends that.
 func withWayOut(why error) error {
 	if _, lost := errors.AsType[loss](why); !lost {
 		return why
 	}
-	return fmt.Errorf("%w\nIf that is intended, as for a new check that fails on a database's replicas, add -force", why)
+	return fmt.Errorf("%w\nCorrect the configuration or repair the host, and run the command again."+
+		"\nIf the failure is intended, as for a new check that fails on a database's replicas, add -force", why)
 }
