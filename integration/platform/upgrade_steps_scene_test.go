@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,12 @@ import (
 
 // cloudAddress has bind = false, so only a hook attaches it to a host.
 var cloudAddress = netip.MustParseAddr("203.0.113.10")
+
+// secondAddress is bound on the same host as the scene's address, and needs the same route.
+var secondAddress = netip.MustParseAddr("10.77.0.101")
+
+// routesPage has the hook for a route.
+const routesPage = "guides/groups.md"
 
 // attachPath is what the provider's hook requests on acquired.
 const attachPath = "/provider/acquired"
@@ -34,6 +41,7 @@ check "registered" {
 vip "10.77.0.100" {
   require = ["web", "registered"]
 }
+vip "10.77.0.101" {}
 vip "203.0.113.10" {
   bind = false
 }
@@ -94,11 +102,13 @@ func (l *localServer) count(path string) int {
 // in root's home.
 type releasedSite struct {
 	*recipe
-	owner  *scene.System // serves the bound address
+	owner  *scene.System // serves the bound addresses
 	holder *scene.System // holds the lock of cloudAddress during the upgrade
 	spare  *scene.System // has no address during the upgrade, and at first a token that may not read the required service
 	local  map[*scene.System]*localServer
 	config string // as the operator has last edited it
+
+	oldTokens []string // one for each host, as after a rotation; no agent uses them
 }
 
 // newReleasedSite installs the last release, and starts no agent. head is the beginning of the configuration.
@@ -110,6 +120,7 @@ func newReleasedSite(t *testing.T, head string) *releasedSite {
 	l := scene.OwnLab(t, lab.ClusterConfig{Token: scene.ManagementToken, Gateway: true})
 	s.Scene = scene.NewWith(t, l, scene.EveryAddress, netip.MustParseAddr("10.77.0.100"))
 	s.Name = "consul-vip"
+	s.config += s.routeHooks(s.releasedBlock(routesPage, `"replace"`))
 	files["/usr/bin/consul"] = s.Consul
 	files["/root/consul-vip"] = s.ConsulVIP
 	if nomad, err := lab.Nomad.Find(); err == nil {
@@ -132,6 +143,11 @@ func newReleasedSite(t *testing.T, head string) *releasedSite {
 	s.owner, s.holder, s.spare = s.systems[0], s.systems[1], s.systems[2]
 
 	write(s.owner, "vip.hcl", `vip "10.77.0.100" {}`)
+	s.administers(tokensFor(t, scene.Names(s.Servers)...))
+	for _, b := range s.systems {
+		s.oldTokens = append(s.oldTokens, s.hasToken(b, tokenFile))
+		b.Does("rm", tokenFile)
+	}
 	s.administers(tokensFor(t, s.spare.Host.Name))
 	write(s.owner, "vip.hcl", s.config)
 	s.administers(tokensFor(t, s.owner.Host.Name, s.holder.Host.Name))
@@ -152,7 +168,17 @@ func (s *releasedSite) releasedBlock(page, contains string) string {
 	return blocks[i][2] + "\n"
 }
 
-// placesAddresses waits for the agents, and gives the bound address to the owner. The spare host gets cloudAddress, and its provider fails.
+// routeHooks returns a guide's hook for the route, and a copy of that hook for secondAddress.
+func (s *releasedSite) routeHooks(hook string) string {
+	return hook + strings.NewReplacer(s.VIP.String(), secondAddress.String(), `hook "route"`, `hook "second-route"`).Replace(hook)
+}
+
+// routesFrom is met while a host reaches the network of the route's hook from an address.
+func (s *releasedSite) routesFrom(b *scene.System, address netip.Addr) scene.Condition {
+	return s.prints(b, "ip route get 198.51.100.1", regexp.QuoteMeta(" src "+address.String()+" "))
+}
+
+// placesAddresses waits for the agents, and gives the bound addresses to the owner. The spare host gets cloudAddress, and its provider fails.
 func (s *releasedSite) placesAddresses() {
 	s.T.Helper()
 	for _, b := range []*scene.System{s.owner, s.holder} {
@@ -161,6 +187,8 @@ func (s *releasedSite) placesAddresses() {
 	s.AwaitWithin(2*scene.Soon, checksAre(s.spare, map[string]bool{"web": true}))
 	s.Await(s.Store.MemberWith(s.spare.Host, cloudAddress, 100))
 	s.Await(s.prints(s.owner, moveCommand(s.VIP, s.owner), ""))
+	s.Await(s.prints(s.owner, moveCommand(secondAddress, s.holder), "")) // so that its hook is the last to replace the owner's route
+	s.Await(s.prints(s.owner, moveCommand(secondAddress, s.owner), ""))
 	s.Await(s.prints(s.owner, moveCommand(cloudAddress, s.holder), "")) // so that the spare host has to run its hook
 	s.local[s.spare].setFailing(attachPath, true)
 	s.Await(s.prints(s.owner, moveCommand(cloudAddress, s.spare), ""))

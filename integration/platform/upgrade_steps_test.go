@@ -54,11 +54,17 @@ func upgradesUnderNomad(t *testing.T) {
 	s.answers(fixedPorts, http.StatusOK, "/", "/v1/status")
 
 	s.addsStandby()
-	s.jobMovesNothing(func() { s.Regexp(allPass, deploys(blocks[1])) })
+	s.changesRouteHooks()
+	s.jobMovesNothing(func() {
+		s.deletesOldTokens()
+		s.Regexp(allPass, deploys(blocks[1]))
+		s.addsRoutes()
+	})
 	s.standbyRuns(1)
 	s.jobMovesNothing(func() { s.does(s.owner, "nomad job restart -yes -on-error=fail -batch-wait=5s consul-vip") })
 	s.standbyRuns(2)
 
+	s.routeStays()
 	s.onlyTheProviderDecides()
 	s.riseHolds()
 }
@@ -113,13 +119,15 @@ func (s *releasedSite) answers(addresses []string, status int, paths ...string) 
 	}
 }
 
-// jobMovesNothing requires that an event gives each host a new task, and that both addresses stay.
+// jobMovesNothing requires that an event gives each host a new task, and that all addresses stay.
 func (s *releasedSite) jobMovesNothing(event func()) {
 	s.T.Helper()
 	hold := s.cloudHold()
 	hooks := s.leavingHooks()
+	events := s.Addresses.Monitor(s.owner.Host)
 	began := time.Now()
 	s.tasks().stays(s.owner.Host, func() { s.replacesAll(event) })
+	s.Holds(scene.Removed(events, secondAddress, false))
 	if !s.Comes(scene.Soon, s.tasks().logs(s.holder.Host, began, sessionAdopted)) {
 		s.tasks().moved(s.holder.Host, began)
 	}
@@ -162,7 +170,10 @@ func upgradesWithTheDeb(t *testing.T) {
 	}
 
 	s.addsStandby()
+	s.deletesOldTokens()
+	s.changesRouteHooks()
 	s.reloadsAll()
+	s.addsRoutes()
 	s.standbyRuns(0)
 	for _, b := range s.systems {
 		s.unitAdopts(b, b.Restart)
@@ -181,11 +192,13 @@ func upgradesWithTheDeb(t *testing.T) {
 	talk()
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))
+	s.Holds(scene.Removed(events, secondAddress, false))
 	s.Traffic.Seen(s.owner.Host)
 	s.Traffic.NoLongGap()
 	s.Equal(hold, s.cloudHold(), "the hold of %s", cloudAddress)
 	s.Equal(hooks, s.leavingHooks())
 
+	s.routeStays()
 	s.onlyTheProviderDecides()
 	s.riseHolds()
 }
@@ -242,6 +255,44 @@ func (s *releasedSite) preparesUpgrade() {
 func (s *releasedSite) addsStandby() {
 	s.T.Helper()
 	s.edits(`["released"]`, `["standby", "released"]`)
+}
+
+// deletesOldTokens runs the manual's block for each host, and requires that Consul knows the current tokens but not the old tokens.
+func (s *releasedSite) deletesOldTokens() {
+	s.T.Helper()
+	block := codeBlocks(s.T.T, "start/install.md#Delete old tokens")[0].text
+	for i, b := range s.systems {
+		s.administers(strings.Replace(block, "node=h1", "node="+b.Host.Name, 1))
+		s.Await(s.prints(b, "! consul acl token read -self -token="+s.oldTokens[i]+" 2>&1", "ACL not found"))
+		s.hasToken(b, tokenFile)
+	}
+}
+
+// changesRouteHooks gives both hooks for the route the command of the current guide.
+func (s *releasedSite) changesRouteHooks() {
+	s.T.Helper()
+	s.edits(s.routeHooks(s.releasedBlock(routesPage, `"replace"`)), s.routeHooks(codeBlocks(s.T.T, routesPage+"#Routes")[0].text+"\n"))
+}
+
+// addsRoutes runs the guide's command on the owner for both addresses. The released hooks have left the route of only one address.
+func (s *releasedSite) addsRoutes() {
+	s.T.Helper()
+	command := codeBlocks(s.T.T, routesPage+"#Routes")[1].text + " 2>&1 || true\n"
+	out := s.does(s.owner, command+strings.Replace(command, s.VIP.String(), secondAddress.String(), 1))
+	s.Equal("RTNETLINK answers: File exists\n", out)
+}
+
+// routeStays moves secondAddress away and back, and requires that the owner keeps the route of its other address meanwhile.
+// The first round needs the route that was added by hand, and the second round needs the new hook.
+func (s *releasedSite) routeStays() {
+	s.T.Helper()
+	for range 2 {
+		s.does(s.owner, moveCommand(secondAddress, s.holder))
+		s.Holds(s.routesFrom(s.owner, s.VIP))
+		s.Await(s.routesFrom(s.holder, secondAddress))
+		s.does(s.owner, moveCommand(secondAddress, s.owner))
+		s.Await(s.routesFrom(s.owner, secondAddress))
+	}
 }
 
 // onlyTheProviderDecides requires that a host keeps the cloud's address although its chat fails, and gives it up if its provider fails.
