@@ -5,11 +5,13 @@ package platform
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
 	"regexp"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
+	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
 // ssh stands in for the client, because the lab has no sshd. Like ssh it reads all its input, unless it has -n.
@@ -31,8 +33,13 @@ func (r *recipe) allowsSSH() (end func()) {
 	hosts := "127.0.0.1 localhost\n"
 	for _, h := range r.Servers {
 		hosts += fmt.Sprintf("%s %s %[2]s.example.com\n", h.Addr, h.Name)
-		l, err := h.Listen("tcp", netip.AddrPortFrom(h.Addr, 22).String())
-		r.NoError(err)
+		// The previous call's listener can outlive its Close for a moment, because a process that a parallel test is just starting
+		// has a copy of each socket.
+		var l net.Listener
+		r.Await(scene.Expect("a free port for ssh on "+h.Name, func() (err error) {
+			l, err = h.Listen("tcp", netip.AddrPortFrom(h.Addr, 22).String())
+			return err
+		}))
 		server := &http.Server{Handler: r.sshd(h)}
 		servers = append(servers, server)
 		go func() { _ = server.Serve(l) }() // until Close
