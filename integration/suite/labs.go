@@ -16,7 +16,7 @@ import (
 )
 
 // solitary are the tests that run after all others, because the program or Nomad needs the processors to meet a deadline.
-var solitary = []string{"TestThousandsOfAddresses", "TestNomadGuide"}
+var solitary = []string{"TestThousandsOfAddresses", "TestNomadGuide", "TestWaitBesideKeepalived"}
 
 // testsAtOnce is how many parallel tests one process runs at a time.
 var testsAtOnce = min(max(runtime.NumCPU(), 2), 3)
