@@ -33,8 +33,8 @@ func (r *recipe) allowsSSH() (end func()) {
 	hosts := "127.0.0.1 localhost\n"
 	for _, h := range r.Servers {
 		hosts += fmt.Sprintf("%s %s %[2]s.example.com\n", h.Addr, h.Name)
-		// The previous call's listener can outlive its Close for a moment, because a process that a parallel test is just starting
-		// has a copy of each socket.
+		// The previous call's listener can outlive its Close for a moment, probably because a process that a parallel test is
+		// just starting has a copy of each socket.
 		var l net.Listener
 		r.Await(scene.Expect("a free port for ssh on "+h.Name, func() (err error) {
 			l, err = h.Listen("tcp", netip.AddrPortFrom(h.Addr, 22).String())
