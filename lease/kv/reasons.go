@@ -12,12 +12,21 @@ type reasons struct{ ineligible, unfit, warning, failing map[string]map[string]s
 func newReasons(members map[string]Member) reasons {
 	r := reasons{map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}, map[string]map[string]string{}}
 	for node, m := range members {
-		r.ineligible[node] = byLock(m.Ineligible)
-		r.unfit[node] = byLock(m.Unfit)
-		r.warning[node] = byLock(m.Warning)
-		r.failing[node] = byLock(m.Failing)
+		own := m.Reasons()
+		r.ineligible[node] = own.Ineligible
+		r.unfit[node] = own.Unfit
+		r.warning[node] = own.Warning
+		r.failing[node] = own.Failing
 	}
 	return r
+}
+
+// Reasons are the fields of a [Member] with the same names, as maps from a lock to its reason.
+type Reasons struct{ Ineligible, Unfit, Warning, Failing map[string]string }
+
+// Reasons indexes the member's reasons by lock.
+func (m Member) Reasons() Reasons {
+	return Reasons{byLock(m.Ineligible), byLock(m.Unfit), byLock(m.Warning), byLock(m.Failing)}
 }
 
 // byLock inverts a map from reasons to locks. Of several reasons for a lock, the last in order wins.

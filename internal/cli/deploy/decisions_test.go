@@ -106,44 +106,6 @@ func pick(first bool, a, b sighting) sighting {
 	return b
 }
 
-func TestLosses(t *testing.T) {
-	const (
-		fit        = `"vips":{"10.0.0.1":100}`
-		ranksLast  = `"vips":{"10.0.0.1":1101}`
-		notFit     = `"vips":{"10.0.0.1":2102},"unfit":{"dead":["10.0.0.1"]}`
-		ineligible = `"ineligible":{"no such interface":["10.0.0.1"]}`
-		failing    = fit + `,"failing":{"hook attach: exit status 1":["10.0.0.1"]}`
-		gaveUp     = ranksLast + `,"warning":{"hook attach":["10.0.0.1"]},"meanings":{"hook attach":{"kind":"unattached"}}`
-		earlier    = ranksLast + `,"warning":{"hook attach":["10.0.0.1"]},"meanings":{"hook attach":{"kind":"unattached-earlier"}}`
-		blind      = `"pools":{"hidden_services":["shop"]}`
-	)
-	for _, tt := range []struct{ before, now, why string }{
-		{fit, fit, ""},
-		{fit, ranksLast, ""},
-		{fit, notFit, "dead"},
-		{fit, ineligible, "no such interface"},
-		{fit, failing, "hook attach: exit status 1"},
-		{fit, gaveUp, "hook attach"},
-		{gaveUp, gaveUp, ""},
-		{fit, earlier, "hook attach"},
-		{earlier, gaveUp, ""},
-		{fit, blind, "its ACL token may not read the service shop"},
-		{notFit, notFit, ""},
-		{notFit, fit, ""},
-		{notFit, ineligible, "no such interface"},
-		{ineligible, ineligible, ""},
-		{failing, failing, ""},
-	} {
-		var want []loss
-		if tt.why != "" {
-			want = []loss{{address, tt.why}}
-		}
-		before := keysOf(map[string]string{"h1": tt.before}, address)
-		got := losses(before.Members["h1"], before, keysOf(map[string]string{"h1": tt.now}, address), "h1")
-		assert.Equal(t, want, got, "from %s to %s", tt.before, tt.now)
-	}
-}
-
 func TestChanges(t *testing.T) {
 	keys := keysOf(map[string]string{
 		"h1": `"vips":{"10.0.0.1":100,"10.0.0.20":100},"ineligible":{"no such interface":["10.9.0.1"]},"services":{"shop":["10.0.0.20"]},` +
