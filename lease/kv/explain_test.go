@@ -41,6 +41,13 @@ func TestExplain(t *testing.T) {
 			free.with(keys{".drain/h1": "", ".drain/h2": ""}), StatusFree, "", "",
 			"no node holds it (h1 stopped without releasing it; all members are drained)",
 		},
+		"hooks that cannot run": {
+			served.with(keys{
+				".members/h2": `{"vips":{"a":1},"broken_hooks":{"mail":"/x does not exist","dns":"y is not in PATH"}}@s2`,
+				".members/h3": `{"vips":{"b":1},"broken_hooks":{"mail":"/x does not exist"}}@s3`,
+			}),
+			StatusHeld, "h1", "h1", `h1 holds it (h2 cannot run a hook: "dns" (y is not in PATH), "mail" (/x does not exist))`,
+		},
 		"one drained": {free.with(keys{".drain/h1": ""}), StatusFree, "", "", "no node holds it (h1 stopped without releasing it)"},
 		"owner drained": {
 			served.with(keys{".drain/h1": ""}), StatusHeld, "h1", "h1", "h1 holds it (h1 is drained)",
