@@ -267,6 +267,7 @@ var goodSources = []struct {
 			command = ["attach"]
 			timeout = "1m"
 			vips    = ["10.77.0.100"]
+			attach  = true
 		}
 		vip "10.77.0.100" { bind = false }`, func(c *config.Config) {
 		c.VIPs[0].Unbound, c.VIPs[0].HostCheck.Misses = true, 0
@@ -276,7 +277,7 @@ var goodSources = []struct {
 				On: []config.HookEvent{config.HookAcquired, config.HookRebound, config.HookPreRelease, config.HookReleased, config.HookLost, config.HookConflict, config.HookUnfit, config.HookFit},
 			},
 			{
-				Name: "attach", Command: []string{"attach"}, Timeout: time.Minute,
+				Name: "attach", Command: []string{"attach"}, Timeout: time.Minute, Attach: true,
 				On: []config.HookEvent{config.HookAcquired}, VIPs: []netip.Addr{netip.MustParseAddr("10.77.0.100")},
 			},
 		}

@@ -33,6 +33,18 @@ func (p *Pool) contains(addr netip.Addr) bool {
 	return found && !addr.IsLinkLocalUnicast()
 }
 
+// first returns the pool's lowest address that suits.
+func (p *Pool) first(suits func(netip.Addr) bool) (netip.Addr, bool) {
+	for _, r := range p.Addresses {
+		for addr := r.First; addr.IsValid() && r.compare(addr) == 0; addr = addr.Next() {
+			if suits(addr) {
+				return addr, true
+			}
+		}
+	}
+	return netip.Addr{}, false
+}
+
 // Allows reports whether a service may ask for the pool's addresses.
 func (p *Pool) Allows(service string) bool {
 	return slices.ContainsFunc(p.Services, func(name string) bool {

@@ -172,6 +172,10 @@ hook "notify" {
 
   # The groups for which it runs once, instead of once for each address, such as ["web"].
   groups = null
+
+  # With true, this hook attaches its addresses that have bind = false: it runs before their
+  # other "acquired" hooks, and only its result says whether an address works.
+  attach = false
 }
 
 # One block per floating address, IPv4 or IPv6. A prefix length can follow, as in

@@ -12,6 +12,9 @@ hook "exoscale" {
   on      = ["acquired", "released", "conflict"]
   command = ["/etc/consul-vip/exoscale.sh"]
 
+  # The address works when this hook has succeeded, whatever other hooks it has.
+  attach = true
+
   # The script gives up after 25 s, with a message. Then the agent runs it again.
   timeout = "30s"
 
