@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+
+	"github.com/consul-vip/consul-vip/internal/cli/sandbox"
 )
 
 // advertiseKey finds advertise_addr in HCL or JSON, outside of a line comment.
@@ -40,7 +42,7 @@ func advertises(args []string, root, cwd string) bool {
 		}
 	}
 	return slices.ContainsFunc(files, func(file string) bool {
-		text, _ := hostFiles().Read(file)
+		text, _ := sandbox.HostFiles().Read(file)
 		return advertiseKey.MatchString(text)
 	})
 }
