@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -144,12 +145,18 @@ func (t *tokenFile) apply(token string, err error) {
 	}
 }
 
-// Anonymous reports whether [Flags.Connect] with this token file would send no token.
-func (f *Flags) Anonymous(tokenFile string) bool {
+// Token returns the token that [Flags.Connect] with this token file would send now, which may be empty.
+func (f *Flags) Token(tokenFile string) (string, error) {
 	c := f.config("", tokenFile)
 	if c.TokenFile == "" {
-		return c.Token == ""
+		return c.Token, nil
 	}
 	token, err := readToken(c.TokenFile)
-	return err == nil && token == "" && c.Token == ""
+	return cmp.Or(token, c.Token), err
+}
+
+// Anonymous reports whether [Flags.Connect] with this token file would send no token.
+func (f *Flags) Anonymous(tokenFile string) bool {
+	token, err := f.Token(tokenFile)
+	return err == nil && token == ""
 }
