@@ -13,10 +13,18 @@ type Meaning struct {
 	Check  string `json:"check,omitempty"`
 	Result string `json:"result,omitempty"`
 	// Declined says that the service has answered no, as a database's replica does.
-	Declined  bool   `json:"declined,omitempty"`
-	Interface string `json:"interface,omitempty"`
-	MAC       string `json:"mac,omitempty"`
+	Declined bool `json:"declined,omitempty"`
+	// DeclinedBy says how it has answered: [ByHTTP] or [ByProgram]. Members up to 0.17.0 leave it empty.
+	DeclinedBy string `json:"declined_by,omitempty"`
+	Interface  string `json:"interface,omitempty"`
+	MAC        string `json:"mac,omitempty"`
 }
+
+// The values of [Meaning].DeclinedBy.
+const (
+	ByHTTP    = "http"    // the status 503, which only a running service can send
+	ByProgram = "program" // an exit code, which is also how a script reports a dead service
+)
 
 // Kind is the kind of a [Meaning]. Members of other releases read it, so a value never changes.
 type Kind string
