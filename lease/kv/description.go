@@ -47,9 +47,12 @@ type DescribedLink struct {
 	MACs      []string       `json:"macs"`
 	Addrs     []netip.Prefix `json:"addrs,omitempty"` // the host's own addresses
 	LinkLocal netip.Addr     `json:"link_local,omitzero"`
-	// Gateway and Gateway6 are the gateways of the link's default routes. Only doctor reads them.
+	// Gateway and Gateway6 are the gateways of the link's default routes. Only doctor and status read them.
 	Gateway  netip.Addr `json:"gateway,omitzero"`
 	Gateway6 netip.Addr `json:"gateway6,omitzero"`
+	// Witnesses are those that the configuration names for the link's addresses. Without any, the list is empty. It is nil for
+	// members up to 0.17.0, which do not publish them.
+	Witnesses []netip.Addr `json:"witnesses,omitzero"`
 }
 
 // The kinds of probe.
