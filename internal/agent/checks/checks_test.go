@@ -39,20 +39,33 @@ func TestWhichAddressesNeedConsul(t *testing.T) {
 
 func TestWhatOtherMembersLearnOfACheck(t *testing.T) {
 	for sentence, tt := range map[string]struct {
+		check config.Check
 		state health.State
 		want  kv.Meaning
 	}{
-		"check db: the check has not run yet": {health.State{}, kv.Meaning{Kind: kv.NoResult, Check: "db"}},
+		"check db: the check has not run yet": {config.Check{}, health.State{}, kv.Meaning{Kind: kv.NoResult, Check: "db"}},
 		"check db: exit status 1": {
+			config.Check{Command: []string{"false"}},
 			health.State{Known: true, Reason: "exit status 1", Declined: true},
-			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "exit status 1", Declined: true},
+			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "exit status 1", Declined: true, DeclinedBy: kv.ByProgram},
+		},
+		"check db: status 503": {
+			config.Check{HTTP: "http://localhost/primary"},
+			health.State{Known: true, Reason: "status 503", Declined: true},
+			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "status 503", Declined: true, DeclinedBy: kv.ByHTTP},
+		},
+		"check db: connection refused": {
+			config.Check{HTTP: "http://localhost/primary"},
+			health.State{Known: true, Reason: "connection refused"},
+			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "connection refused"},
 		},
 		"check db: up is warning": {
+			config.Check{Service: "db"},
 			health.State{Known: true, Fit: true, Warning: true, Reason: "up is warning"},
 			kv.Meaning{Kind: kv.NotPassing, Check: "db", Result: "up is warning"},
 		},
 	} {
-		db := &serviceCheck{}
+		db := &serviceCheck{cfg: tt.check}
 		db.state.Set(tt.state)
 		s := Set{running: map[string]*serviceCheck{"db": db}}
 		r := s.Fitness(&config.VIP{Require: []string{"db"}})
