@@ -31,6 +31,8 @@ type Status struct {
 	Ineligible map[string]string `json:"ineligible,omitempty"`
 	// Pin is the only node that may hold it, or kv.Nobody.
 	Pin string `json:"pin,omitempty"`
+	// Survival is set only by the commands that show it, because it takes further requests to Consul.
+	Survival kv.Survival `json:"survival,omitzero"`
 	// Note tells people what the fields do not: the name of a foreign session, how a
 	// lock became free, and why no member takes it.
 	Note string `json:"note,omitempty"`

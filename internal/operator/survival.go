@@ -1,0 +1,31 @@
+package operator
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/lease/consul"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+// Quorum reads as much of Consul's servers as the survival of some addresses depends on. It asks for the voters only if an owner
+// is a server, because most tokens may not read them, and Consul logs each refusal. A failure becomes [kv.Quorum].Unknown.
+func (o *Operator) Quorum(ctx context.Context, s *kv.State, vips []string) *kv.Quorum {
+	q := new(kv.Quorum)
+	ownerIsServer := func(vip string) bool {
+		_, owner := s.Owner(vip)
+		return slices.Contains(q.Servers, s.Members[owner].Agent.Host())
+	}
+	var err error
+	q.Servers, err = o.consul.Servers(ctx)
+	if err == nil && slices.ContainsFunc(vips, ownerIsServer) {
+		q.Voters, q.Alive, err = o.consul.Voters(ctx)
+	}
+	q.Unknown = printable.Line(consul.Plain(err))
+	if q.Servers != nil && consul.HTTPStatus(err) == http.StatusForbidden {
+		q.Unknown = `the owner is a server of Consul, and the ACL token lacks operator = "read"`
+	}
+	return q
+}

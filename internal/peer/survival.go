@@ -1,0 +1,157 @@
+package peer
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/lease/kv"
+	"github.com/consul-vip/consul-vip/netif"
+)
+
+// Survival says whether an address would survive the death of its owner's host. That takes a member that can take over, and either
+// Consul's quorum or on_outage = "failover". With a nil quorum, only the members count.
+func Survival(s *kv.State, vip string, quorum *kv.Quorum) kv.Survival {
+	state, owner := s.Owner(vip)
+	if state != kv.StatusHeld {
+		return kv.Survival{}
+	}
+	byMembers, heirs := succession(s, vip, owner)
+	if byMembers.Verdict == kv.WouldBeDown || quorum == nil {
+		return byMembers
+	}
+	byConsul := quorumWithout(quorum, s.Members[owner].Agent.Host())
+	if byConsul.Verdict != kv.Survives {
+		byConsul = withoutQuorum(s, vip, heirs, byConsul)
+	}
+	if byConsul.Verdict == kv.Survives {
+		return byMembers
+	}
+	return byConsul
+}
+
+var survives = kv.Survival{Verdict: kv.Survives}
+
+func down(cause kv.Lack, reason string) kv.Survival {
+	return kv.Survival{Verdict: kv.WouldBeDown, Cause: cause, Reason: reason}
+}
+
+func unknown(reason string) kv.Survival { return kv.Survival{Verdict: kv.MaySurvive, Reason: reason} }
+
+// succession judges an address by the members alone. heirs are the members to which the address could go, at once or with its service.
+func succession(s *kv.State, vip, owner string) (_ kv.Survival, heirs []string) {
+	if s.Pin(vip) != "" {
+		return down(kv.Pinned, "it is pinned"), nil
+	}
+	service := s.Service(vip)
+	instances := 1
+	var replicas, unsure, obstacles []string
+	for _, i := range s.Interests(vip) {
+		if i.Node == owner {
+			continue
+		}
+		if i.Service == service {
+			instances++
+		}
+		m := s.Members[i.Node]
+		_, eligible := m.VIPs[vip]
+		// A failing check makes a member ineligible, rather than unfit, only with when_none_fit = "release".
+		switch means := s.IneligibleMeans(vip, i.Node); {
+		case s.Drained(i.Node):
+			obstacles = append(obstacles, i.Node+" is drained")
+		case s.MayBeDead(i.Node):
+			obstacles = append(obstacles, i.Node+" does not answer")
+		case means.DeclinedBy == kv.ByHTTP:
+			replicas = append(replicas, i.Node)
+		case means.Declined && means.DeclinedBy == "":
+			unsure = append(unsure, i.Node)
+		case !eligible:
+			obstacles = append(obstacles, i.Node+" cannot take it")
+		case m.IsUnfit(vip):
+			obstacles = append(obstacles, i.Node+" is not fit")
+		default:
+			heirs = append(heirs, i.Node)
+		}
+	}
+	switch {
+	case s.Filtered: // a pin or a drain may be hidden, as well as a standby
+		return unknown(kv.ErrIncomplete.Error()), heirs
+	case heirs != nil:
+		return survives, heirs
+	case replicas != nil:
+		return kv.Survival{Verdict: kv.FollowsService, Reason: "its standbys answer with status 503, as a database's replicas do"}, replicas
+	case unsure != nil:
+		return unknown("the version on " + printable.List(unsure, printable.Few) + " does not tell a database's replica from a dead service"), unsure
+	case service != "" && instances == 1:
+		return kv.Survival{Verdict: kv.FollowsService, Reason: "its service has one instance"}, nil
+	case obstacles == nil:
+		return down(kv.NoStandby, "no other member has it"), nil
+	}
+	return down(kv.NoFitStandby, printable.List(obstacles, printable.Few)), nil
+}
+
+// quorumWithout judges whether Consul would keep its quorum without a host.
+func quorumWithout(q *kv.Quorum, host netip.Addr) kv.Survival {
+	switch {
+	case !host.IsValid():
+		return unknown("the owner has not published the address of its Consul agent")
+	case q.Servers != nil && !slices.Contains(q.Servers, host):
+		return survives
+	case q.Unknown != "":
+		return unknown("the quorum is unknown: " + q.Unknown)
+	case q.Outlives(host):
+		return survives
+	}
+	return down(kv.NoQuorum, "Consul would lose its quorum")
+}
+
+// withoutQuorum judges an address for which Consul's quorum would be lost, or may be, as the verdict lost says. The address
+// survives that if on_outage = "failover" is in effect, and one of the heirs has a witness.
+func withoutQuorum(s *kv.State, vip string, heirs []string, lost kv.Survival) kv.Survival {
+	addr, err := netip.ParseAddr(vip)
+	if err != nil || heirs == nil || s.NoFailover(vip) != nil {
+		return lost
+	}
+	_, owner := s.Owner(vip)
+	verdict := lost
+	if lost.Verdict == kv.WouldBeDown {
+		verdict.Reason += `, and on_outage = "failover" has no witness`
+	}
+	for _, node := range heirs {
+		for _, l := range linksFor(s, addr, node) {
+			switch {
+			case !localOf(l).Witnesses(s, announcer.FamilyOf(addr), owner).None():
+				return survives
+			case l.Witnesses == nil && lost.Verdict == kv.WouldBeDown:
+				verdict = unknown(lost.Reason + ", and the version on " + node + " does not tell whether it names a witness")
+			}
+		}
+	}
+	return verdict
+}
+
+// linksFor returns the links on which a member may have an address. A member does not publish which link that is, so the subnet
+// of the address or of its owner decides. An address that is routed to hosts without a common subnet may be on any link.
+func linksFor(s *kv.State, addr netip.Addr, node string) []kv.DescribedLink {
+	links := s.Members[node].Links
+	owner, _ := netip.ParseAddr(s.Locks[addr.String()].Record.Host)
+	for _, near := range []netip.Addr{addr, owner} {
+		for i, l := range links {
+			if slices.ContainsFunc(l.Addrs, func(own netip.Prefix) bool { return own.Contains(near) }) {
+				return links[i : i+1]
+			}
+		}
+	}
+	return links
+}
+
+// localOf returns another member's link as that member sees it.
+func localOf(l kv.DescribedLink) Local {
+	var mac net.HardwareAddr
+	if macs := ParseMACs(l.MACs); len(macs) > 0 {
+		mac = macs[0]
+	}
+	return Local{MAC: mac, Named: l.Witnesses, Identity: netif.Identity{Addrs: l.Addrs, LinkLocal: l.LinkLocal, Gateway: l.Gateway, Gateway6: l.Gateway6}}
+}
