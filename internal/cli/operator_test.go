@@ -65,10 +65,12 @@ func TestNextInLineIsFit(t *testing.T) {
 	const last = "\n  If no node is fit, it may go to h2.\n  h2 is not fit: check web: status 500.\n"
 	for want, pairs := range map[string][]pair{
 		"  Next in line: h3." + last:            {held, owner, unfit, fit},
-		"  No fit node is next in line." + last: {held, owner, unfit},
+		"  No fit node is next in line." + last: {unfit},
+		"  h1 holds its lock.\n  It would not survive the death of h1: h2 is not fit." + last: {held, owner, unfit},
 	} {
 		var out bytes.Buffer
-		assert.Equal(t, exitOK, run([]string{"status", "10.0.0.1", "-prefix=web", "-http-addr=" + serveKV(t, pairs...).URL}, &out, &out))
+		code := run([]string{"status", "10.0.0.1", "-prefix=web", "-http-addr=" + serveKV(t, pairs...).URL}, &out, &out)
+		assert.Equal(t, pairs[0].Key == held.Key, code == exitOK, "only a missing owner is a failure")
 		assert.Contains(t, out.String(), want)
 	}
 }
