@@ -9,11 +9,13 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// addSurvival sets the Survival of each row. It costs one or two more requests to Consul.
+// addSurvival sets the Survival of each row. It costs up to two more requests to Consul.
 func addSurvival(ctx context.Context, o *operator.Operator, keys *kv.State, rows []operator.Status) {
-	vips := make([]string, len(rows))
-	for i, row := range rows {
-		vips[i] = row.VIP
+	var vips []string
+	for _, row := range rows {
+		if peer.NeedsQuorum(keys, row.VIP) {
+			vips = append(vips, row.VIP)
+		}
 	}
 	quorum := o.Quorum(ctx, keys, vips)
 	for i := range rows {

@@ -10,10 +10,14 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// Quorum reads as much of Consul's servers as the survival of some addresses depends on. It asks for the voters only if an owner
-// is a server, because most tokens may not read them, and Consul logs each refusal. A failure becomes [kv.Quorum].Unknown.
+// Quorum reads Consul's servers for the addresses whose survival depends on them. It asks for the voters only if one of their
+// owners is a server, because most tokens may not read the voters, and Consul logs each refusal. A failure becomes
+// [kv.Quorum].Unknown.
 func (o *Operator) Quorum(ctx context.Context, s *kv.State, vips []string) *kv.Quorum {
 	q := new(kv.Quorum)
+	if len(vips) == 0 {
+		return q
+	}
 	ownerIsServer := func(vip string) bool {
 		_, owner := s.Owner(vip)
 		return slices.Contains(q.Servers, s.Members[owner].Agent.Host())

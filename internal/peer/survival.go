@@ -32,6 +32,11 @@ func Survival(s *kv.State, vip string, quorum *kv.Quorum) kv.Survival {
 	return byConsul
 }
 
+// NeedsQuorum reports whether the [Survival] of an address may depend on Consul's quorum.
+func NeedsQuorum(s *kv.State, vip string) bool {
+	return Survival(s, vip, &kv.Quorum{Unknown: "not read"}).Verdict == kv.MaySurvive
+}
+
 var survives = kv.Survival{Verdict: kv.Survives}
 
 func down(cause kv.Lack, reason string) kv.Survival {

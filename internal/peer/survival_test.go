@@ -47,7 +47,7 @@ func newCluster(vip string) *cluster {
 	return c
 }
 
-func (c *cluster) survival() kv.Survival {
+func (c *cluster) state() *kv.State {
 	keys := kv.NewKeys("p")
 	pairs := api.KVPairs{{Key: keys.Lock(c.vip), Value: c.record.Encode(), Session: c.record.Session, ModifyIndex: 1}}
 	for _, m := range c.members {
@@ -56,7 +56,7 @@ func (c *cluster) survival() kv.Survival {
 	for key, value := range c.others {
 		pairs = append(pairs, &api.KVPair{Key: "p/" + key, Value: []byte(value), ModifyIndex: 1})
 	}
-	return Survival(kv.Next(nil, keys, kv.List{Pairs: pairs, Index: 1, Filtered: c.filtered}), c.vip, c.quorum)
+	return kv.Next(nil, keys, kv.List{Pairs: pairs, Index: 1, Filtered: c.filtered})
 }
 
 // change makes a healthy cluster into a test case.
@@ -228,8 +228,20 @@ func TestSurvival(t *testing.T) {
 		for _, change := range test.changes {
 			change(c)
 		}
-		assert.Equal(t, test.want, c.survival(), name)
+		s := c.state()
+		assert.Equal(t, test.want, Survival(s, c.vip, c.quorum), name)
+		if !NeedsQuorum(s, c.vip) {
+			assert.Equal(t, test.want, Survival(s, c.vip, new(kv.Quorum)), "%s, with a quorum that was not read", name)
+		}
 	}
+}
+
+// Asking for the voters may leave a refusal in Consul's log.
+func TestFailoverNeedsNoQuorum(t *testing.T) {
+	c := newCluster("10.0.0.100")
+	assert.True(t, NeedsQuorum(c.state(), c.vip))
+	failover(1, 2, 3)(c)
+	assert.False(t, NeedsQuorum(c.state(), c.vip))
 }
 
 func TestSurvivalsNameEachReasonOnce(t *testing.T) {
