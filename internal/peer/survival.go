@@ -1,14 +1,11 @@
 package peer
 
 import (
-	"net"
 	"net/netip"
 	"slices"
 
-	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/kv"
-	"github.com/consul-vip/consul-vip/netif"
 )
 
 // Survival says whether an address would survive the death of its owner's host. That takes a member that can take over, and either
@@ -119,7 +116,6 @@ func withoutQuorum(s *kv.State, vip string, heirs []string, lost kv.Survival) kv
 	if err != nil || heirs == nil || s.NoFailover(vip) != nil {
 		return lost
 	}
-	_, owner := s.Owner(vip)
 	verdict := lost
 	if lost.Verdict == kv.WouldBeDown {
 		verdict.Reason += `, and on_outage = "failover" has no witness`
@@ -127,7 +123,7 @@ func withoutQuorum(s *kv.State, vip string, heirs []string, lost kv.Survival) kv
 	for _, node := range heirs {
 		for _, l := range linksFor(s, addr, node) {
 			switch {
-			case !localOf(l).Witnesses(s, announcer.FamilyOf(addr), owner).None():
+			case hasWitness(s, addr, node, l):
 				return survives
 			case l.Witnesses == nil && lost.Verdict == kv.WouldBeDown:
 				verdict = unknown(lost.Reason + ", and the version on " + node + " does not tell whether it names a witness")
@@ -144,7 +140,7 @@ func linksFor(s *kv.State, addr netip.Addr, node string) []kv.DescribedLink {
 	owner, _ := netip.ParseAddr(s.Locks[addr.String()].Record.Host)
 	for _, near := range []netip.Addr{addr, owner} {
 		for i, l := range links {
-			if slices.ContainsFunc(l.Addrs, func(own netip.Prefix) bool { return own.Contains(near) }) {
+			if hasSubnet(l, near) {
 				return links[i : i+1]
 			}
 		}
@@ -152,11 +148,24 @@ func linksFor(s *kv.State, addr netip.Addr, node string) []kv.DescribedLink {
 	return links
 }
 
-// localOf returns another member's link as that member sees it.
-func localOf(l kv.DescribedLink) Local {
-	var mac net.HardwareAddr
-	if macs := ParseMACs(l.MACs); len(macs) > 0 {
-		mac = macs[0]
+// hasWitness reports whether a standby's link has a witness of an address's IP version when the owner is dead. It judges from the
+// member keys, on any system, what Local.Witnesses finds on the standby itself.
+func hasWitness(s *kv.State, addr netip.Addr, standby string, l kv.DescribedLink) bool {
+	counts := func(witness netip.Addr) bool {
+		return witness.BitLen() == addr.BitLen() && s.Locks[witness.String()].Session == "" // a floating address may move to the standby
 	}
-	return Local{MAC: mac, Named: l.Witnesses, Identity: netif.Identity{Addrs: l.Addrs, LinkLocal: l.LinkLocal, Gateway: l.Gateway, Gateway6: l.Gateway6}}
+	if counts(l.Gateway) || counts(l.Gateway6) || slices.ContainsFunc(l.Witnesses, counts) {
+		return true
+	}
+	answers := func(other kv.DescribedLink) bool {
+		ofVersion := counts(other.LinkLocal) || slices.ContainsFunc(other.Addrs, func(own netip.Prefix) bool { return counts(own.Addr()) })
+		return ofVersion && SharesSegment(other, l.Addrs)
+	}
+	_, owner := s.Owner(addr.String())
+	for node := range s.Members {
+		if node != owner && node != standby && slices.ContainsFunc(s.Members[node].Links, answers) {
+			return true
+		}
+	}
+	return false
 }

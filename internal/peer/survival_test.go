@@ -218,7 +218,11 @@ func TestSurvival(t *testing.T) {
 		"IPv6, an IPv4 gateway":     {v6, []change{pair, gateway}, noWitness},
 		"IPv6, an IPv6 gateway":     {v6, []change{pair, linkOfH2(func(l *kv.DescribedLink) { l.Gateway6 = netip.MustParseAddr("fe80::1") })}, survives},
 		"a named witness":           {v4, []change{pair, linkOfH2(func(l *kv.DescribedLink) { l.Witnesses = []netip.Addr{router} })}, survives},
-		"a witness elsewhere":       {v4, []change{pair, linkOfH2(func(l *kv.DescribedLink) { l.Witnesses = hostsOf(9) })}, noWitness},
+		"the gateway floats":        {v4, []change{pair, linkOfH2(func(l *kv.DescribedLink) { l.Gateway = netip.MustParseAddr(v4) })}, noWitness},
+		"IPv6, a third member":      {v6, []change{serverOff, failover(1, 2, 3)}, survives},
+		"a third member elsewhere": {
+			v4, []change{serverOff, failover(1, 2, 3), func(c *cluster) { c.members[3].Links[0].Addrs = prefixes("10.9.0.13/24") }}, noWitness,
+		},
 		"0.17.0 may name a witness": {
 			v4, []change{pair, linkOfH2(func(l *kv.DescribedLink) { l.Witnesses = nil })},
 			unknown("Consul would lose its quorum, and the version on h2 does not tell whether it names a witness"),

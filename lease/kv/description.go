@@ -50,8 +50,8 @@ type DescribedLink struct {
 	// Gateway and Gateway6 are the gateways of the link's default routes. Only doctor and status read them.
 	Gateway  netip.Addr `json:"gateway,omitzero"`
 	Gateway6 netip.Addr `json:"gateway6,omitzero"`
-	// Witnesses are those that the configuration names for the link's addresses. Without any, the list is empty. It is nil for
-	// members up to 0.17.0, which do not publish them.
+	// Witnesses are the gateways, and the named witnesses that are on the link's segment. Without any, the list is empty. It is nil
+	// for members up to 0.17.0, which do not publish it.
 	Witnesses []netip.Addr `json:"witnesses,omitzero"`
 }
 
