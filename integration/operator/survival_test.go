@@ -32,7 +32,7 @@ func survivalIs(s *scene.Scene, h *lab.Host, verdict, reason string, args ...str
 // TestSurvivalNeedsAFitStandby lets the service die on both standbys.
 func TestSurvivalNeedsAFitStandby(t *testing.T) {
 	t.Parallel()
-	s := scene.New(t)
+	s := scene.NewIn(t, scene.OwnLab(t, lab.ClusterConfig{})) // a host has room for one web server
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	s.Services.Web(h1, 200)
 	webs := []*lab.Process{s.Services.Web(h2, 200), s.Services.Web(h3, 200)}
@@ -66,7 +66,7 @@ func TestSurvivalWithoutAStandbyOnPurpose(t *testing.T) {
 	t.Parallel()
 	const release = `when_none_fit = "release"`
 	t.Run("a replica", func(t *testing.T) {
-		s := scene.NewWithClients(t)
+		s := newPairScene(t)
 		h1, h2 := s.Servers[0], s.Servers[1]
 		s.Services.Web(h1, 200)
 		replica := s.Services.Web(h2, 503)
