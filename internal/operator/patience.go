@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/lease/kv"
@@ -17,13 +16,21 @@ type patience struct {
 	limit     time.Duration
 	timer     *time.Timer
 	suspended bool
+
+	holders map[string]string // by address: the node that was last seen attaching it
+	over    map[turn]bool
 }
 
+// turn is the time in which one node tries to attach an address. While the hook fails, the hosts take turns without end. So only
+// the first turn of each node suspends the limit.
+type turn struct{ vip, node string }
+
 // WithPatience is like [context.WithTimeoutCause] for o's next command. But a hook that attaches an address has its own timeout,
-// so the limit begins anew when that hook has succeeded, or has failed too often. From now on, o runs one command at a time.
+// so the limit begins anew when that hook has succeeded, or has failed for a short turn on each node that tries. From now on,
+// o runs one command at a time.
 func (o *Operator) WithPatience(parent context.Context, limit time.Duration, cause error) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	p := &patience{limit: limit, timer: time.AfterFunc(limit, func() { cancel(cause) })}
+	p := &patience{limit: limit, timer: time.AfterFunc(limit, func() { cancel(cause) }), holders: map[string]string{}, over: map[turn]bool{}}
 	o.patience = p
 	return ctx, func() {
 		p.timer.Stop()
@@ -33,10 +40,16 @@ func (o *Operator) WithPatience(parent context.Context, limit time.Duration, cau
 
 // allowForHooks suspends or resumes the limit, unless p is nil. s is nil if Consul does not answer.
 func (p *patience) allowForHooks(s *kv.State, vips []string) {
-	suspend := s != nil && slices.ContainsFunc(vips, func(vip string) bool {
-		return s.Attaching(vip) && s.FailingMeans(vip).Kind != kv.Unattached
-	})
-	if p == nil || suspend == p.suspended {
+	if p == nil {
+		return
+	}
+	suspend := false
+	for _, vip := range vips {
+		if s != nil && s.Attaching(vip) && p.inFirstTurn(s, vip) {
+			suspend = true
+		}
+	}
+	if suspend == p.suspended {
 		return
 	}
 	p.suspended = suspend
@@ -45,4 +58,14 @@ func (p *patience) allowForHooks(s *kv.State, vips []string) {
 	} else {
 		p.timer.Reset(p.limit)
 	}
+}
+
+// inFirstTurn notes which node attaches an address, and reports whether to wait for that node's hook.
+func (p *patience) inFirstTurn(s *kv.State, vip string) bool {
+	node := s.ServedBy(vip)
+	if before := p.holders[vip]; before != node {
+		p.over[turn{vip, before}] = true
+		p.holders[vip] = node
+	}
+	return !p.over[turn{vip, node}] && s.FailingMeans(vip).Kind != kv.Unattached
 }

@@ -65,6 +65,27 @@ func TestCommandsWaitForTheHook(t *testing.T) {
 	}
 }
 
+func TestCommandsEndWhileTheHostsTakeTurns(t *testing.T) {
+	const limit, turn = 20 * time.Second, 15 * time.Second
+	operated(t, func(_ context.Context, o *Operator, f cluster) {
+		f.rankedTrio()
+		f.hold("h1")
+		for i := range 6 {
+			node := []string{"h2", "h3"}[i%2]
+			begins := time.Second + time.Duration(i)*turn
+			after(begins, func() { f.join(node); f.attach(node) })
+			after(begins+turn-100*time.Millisecond, func() { f.giveUp(node) })
+		}
+		ctx, cancel := o.WithPatience(context.Background(), limit, errTime)
+		defer cancel()
+		began := time.Now()
+		_, err := o.Drain(ctx, "h1")
+		require.ErrorIs(t, err, errTime)
+		assert.InDelta(t, 2*turn+limit, time.Since(began), float64(2*time.Second))
+		time.Sleep(6 * turn) // until the hosts have had their turns
+	})
+}
+
 func TestARepeatedCommandWaitsForTheHook(t *testing.T) {
 	operated(t, func(ctx context.Context, o *Operator, f cluster) {
 		f.rankedTrio()
