@@ -43,7 +43,7 @@ var availabilityMutations = []mutation{
 	{
 		stopsEarly,
 		"internal/agent/vip/active.go",
-		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.CannotKeep(); err != nil && a.ready.nonce != \"\" && a.lock.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
+		"	return outcome{}, confirmed\n", "if err := a.vip.fitness.Standing().CannotKeep; err != nil && a.ready.nonce != \"\" && a.lock.Outage() {\nreturn outcome{how: cannotKeep, err: err}, nil\n}\nreturn outcome{}, confirmed\n",
 		"although its owner may keep it", "^(crash without a quorum|move|pause)$",
 	},
 }

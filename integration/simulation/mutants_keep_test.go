@@ -34,8 +34,8 @@ var keepMutations = []mutation{
 	},
 	{
 		"a keeper serves without a witness",
-		"internal/agent/fitness/tracker.go",
-		"return t.in.Link.DeadEnd()", "return nil",
+		"internal/agent/fitness/standing.go",
+		", t.in.Link.DeadEnd())", ")",
 		"after a stall of the switch", "long outage and an event",
 	},
 	{

@@ -18,6 +18,9 @@ type Meaning struct {
 	DeclinedBy string `json:"declined_by,omitempty"`
 	Interface  string `json:"interface,omitempty"`
 	MAC        string `json:"mac,omitempty"`
+	// GaveUp, with [UnattachedEarlier], is when the member's last turn ended, in Unix seconds by its own clock. Of the members
+	// with such a warning, the one that gave up first gets the next turn.
+	GaveUp int64 `json:"gave_up,omitempty"`
 }
 
 // The values of [Meaning].DeclinedBy.
@@ -37,9 +40,9 @@ const (
 	OtherProgram Kind = "other-program" // another program has bound the address to Interface
 	Stranger     Kind = "stranger"      // the machine with MAC answers for the address, and blocks the takeover
 	BacksOff     Kind = "backs-off"     // an attempt at the address has failed, and the host will try again
-	Unattached   Kind = "unattached"    // the hook that attaches the address has failed too often
-	// With preempt, UnattachedEarlier follows Unattached. Preempt still avoids the host, but a holder with another warning hands it
-	// the lock.
+	Unattached   Kind = "unattached"    // the hook that attaches the address has failed for a whole turn
+	// UnattachedEarlier follows Unattached once the lock has left. Preempt still avoids the host, but a holder with another warning
+	// hands it the lock.
 	UnattachedEarlier Kind = "unattached-earlier"
 )
 

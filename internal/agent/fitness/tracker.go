@@ -1,14 +1,14 @@
 // Package fitness knows why this host cannot serve an address, or should not.
 //
 // A host cannot serve if its link is unusable, another program has bound the address, it backs off after a failure, or a required
-// check has no result yet: see [Tracker.Unable]. It should not serve if a check fails or its link is a dead end: see [Tracker.Unfit].
-// A check's warning moves the address too, unless the address's own load has caused the warning: see [Tracker.Standing].
+// check has no result yet. It should not serve if a check fails or its link is a dead end. A check's warning moves the address too,
+// unless the address's own load has caused the warning, and so does a hook that cannot attach the address. [Tracker.Standing] says
+// all of that in one value.
 //
-// The package starts no goroutine. A timer ends each back-off.
+// The package starts no goroutine. Timers end each back-off, and the warning of a host whose hook has failed.
 package fitness
 
 import (
-	"cmp"
 	"errors"
 	"net/netip"
 	"sync"
@@ -20,7 +20,6 @@ import (
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/lib/cause"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
-	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
@@ -53,11 +52,14 @@ type Inputs struct {
 	Kernel    interface{ Foreign(addr netip.Addr) error }
 	HoldsLock func() bool
 	Changed   func() // is called after each change, without the Tracker's mutex
+
+	AttachWarnings *AttachWarnings // shared by the Trackers of a process
 }
 
 // A Tracker follows the fitness of this host for one address. It is safe for concurrent use.
 type Tracker struct {
-	in Inputs
+	in    Inputs
+	claim claim // guarded by the mutex of in.AttachWarnings
 
 	mu            sync.Mutex // guards all following fields
 	foreign       error      // not nil while another program of this host has bound the address
@@ -75,59 +77,8 @@ func NewTracker(in Inputs, foreign error) *Tracker {
 	if in.Config().Checked() {
 		t.checks.Unknown = ErrNotChecked
 	}
+	t.Regroup()
 	return t
-}
-
-// Unable returns why the host could not serve the address now, or nil. It names a check without a result only if nothing else is wrong.
-func (t *Tracker) Unable() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return withMeaning(cmp.Or(t.in.Link.Unusable(), t.foreign, t.backOffReason, t.checks.Unknown))
-}
-
-// withMeaning marks the errors that say that another program has bound the address, or that the interface is missing, so that the
-// other members can recognize these cases in this host's member key. It returns any other error, and nil, unchanged.
-func withMeaning(err error) error {
-	if bound, ok := errors.AsType[*netif.ForeignError](err); ok {
-		return peer.OtherProgramError(bound.Interface)
-	}
-	if errors.Is(err, netif.ErrNoInterface) {
-		return kv.Meaning{Kind: kv.NoInterface}.Wrap(err)
-	}
-	return err
-}
-
-// Unfit returns why other hosts should serve the address rather than this host, or nil. ineligible says that the reason, if
-// there is one, rules this host out even when no other host is fit.
-func (t *Tracker) Unfit() (ineligible bool, reason error) {
-	reason = t.Checks().Unfit
-	if reason == nil {
-		if deadEnd := t.in.Link.Unfit(t.in.HoldsLock()); deadEnd != nil {
-			return false, deadEnd
-		}
-	}
-	return t.in.Config().WhenNoneFit == config.NoneFitRelease, reason
-}
-
-// Ineligible returns why this host must not get the lock, or nil. Either the host is unable to serve, or a check fails and
-// when_none_fit is "release".
-func (t *Tracker) Ineligible() error {
-	why := t.Unable()
-	if ineligible, unfit := t.Unfit(); why == nil && ineligible {
-		return unfit
-	}
-	return why
-}
-
-// CannotKeep returns why this host must not serve the address without Consul, or nil.
-func (t *Tracker) CannotKeep() error {
-	if err := t.in.Link.Unusable(); err != nil {
-		return err
-	}
-	if ineligible, unfit := t.Unfit(); ineligible && unfit != nil {
-		return unfit
-	}
-	return t.in.Link.DeadEnd()
 }
 
 // SetChecks sets the results of the required checks.
@@ -141,21 +92,6 @@ func (t *Tracker) SetChecks(r Checks) {
 		printable.Error(r.Unfit) != printable.Error(before.Unfit) || printable.Error(r.Unknown) != printable.Error(before.Unknown) {
 		t.in.Changed()
 	}
-}
-
-// Checks returns the results of the required checks.
-func (t *Tracker) Checks() Checks {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.checks
-}
-
-// Standing returns the results of the required checks, and whether this host is busy. A busy host has a warning that is due to the
-// address's own load, so a move would not help.
-func (t *Tracker) Standing() (r Checks, busy bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.checks, t.load.busy()
 }
 
 // Arrived notes that this host has got the lock of an address that it did not serve. previous is the record that the lock had.
@@ -264,8 +200,10 @@ func (t *Tracker) Served(d time.Duration) {
 	}
 }
 
-// Close stops the timer of a back-off. If the timer has fired already, Inputs.Changed may still be called.
+// Close takes the address out of its group, and stops the timer of a back-off. If the timer has fired already, Inputs.Changed may
+// still be called.
 func (t *Tracker) Close() {
+	t.in.AttachWarnings.leave(&t.claim)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.backOffTimer != nil {

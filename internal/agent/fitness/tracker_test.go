@@ -29,13 +29,15 @@ type fakeHost struct {
 	changes atomic.Int64
 }
 
-func newFakeHost(cfg config.VIP) *fakeHost {
+func newFakeHost(cfg config.VIP) *fakeHost { return newFakeHostWith(cfg, NewAttachWarnings()) }
+
+func newFakeHostWith(cfg config.VIP, w *AttachWarnings) *fakeHost {
 	f := &fakeHost{cfg: cfg}
 	l := link.New(&net.Interface{Name: "eth0"}, nil)
 	l.Update(netif.LinkChanged{Up: true})
 	f.Tracker = NewTracker(Inputs{
 		Config: func() *config.VIP { return &f.cfg }, Link: l, Log: hclog.NewNullLogger(), Kernel: f,
-		HoldsLock: func() bool { return false }, Changed: func() { f.changes.Add(1) },
+		HoldsLock: func() bool { return false }, Changed: func() { f.changes.Add(1) }, AttachWarnings: w,
 	}, nil)
 	return f
 }
@@ -45,16 +47,16 @@ func (f *fakeHost) Foreign(netip.Addr) error { return f.foreign }
 func TestOtherMembersLearnThatTheInterfaceIsMissing(t *testing.T) {
 	f := newFakeHost(config.VIP{})
 	f.in.Link = link.NewMissing("", netif.ErrNoInterface)
-	assert.Equal(t, kv.NoInterface, kv.MeaningOf(f.Unable()).Kind)
+	assert.Equal(t, kv.NoInterface, kv.MeaningOf(f.Standing().Unable).Kind)
 	f.in.Link = link.NewMissing("", netif.ErrAmbiguous)
-	assert.Zero(t, kv.MeaningOf(f.Unable()))
+	assert.Zero(t, kv.MeaningOf(f.Standing().Unable))
 }
 
 func TestAHostIsUnableUntilItsChecksHaveResults(t *testing.T) {
 	f := newFakeHost(config.VIP{Require: []string{"web"}})
-	require.ErrorIs(t, f.Unable(), ErrNotChecked)
+	require.ErrorIs(t, f.Standing().Unable, ErrNotChecked)
 	f.SetChecks(Checks{})
-	require.NoError(t, f.Unable())
+	require.NoError(t, f.Standing().Unable)
 	f.SetChecks(Checks{})
 	assert.EqualValues(t, 1, f.changes.Load(), "the same results are no change")
 }
@@ -66,11 +68,10 @@ func TestAFailingCheckRulesAHostOutOnlyWithRelease(t *testing.T) {
 			f.cfg.WhenNoneFit = config.NoneFitRelease
 		}
 		f.SetChecks(Checks{Unfit: errTest})
-		_, unfit := f.Unfit()
-		assert.Equal(t, errTest, unfit)
-		assert.NoError(t, f.Unable())
-		assert.Equal(t, want, f.Ineligible())
-		assert.Equal(t, want, f.CannotKeep())
+		assert.Equal(t, errTest, f.Standing().Unfit)
+		assert.NoError(t, f.Standing().Unable)
+		assert.Equal(t, want, f.Standing().Ineligible())
+		assert.Equal(t, want, f.Standing().CannotKeep)
 	}
 }
 
@@ -80,10 +81,10 @@ func TestAnotherProgramMakesAHostUnableUnlessBindIsFalse(t *testing.T) {
 		f.foreign = &netif.ForeignError{Interface: "lo"}
 		f.RecheckForeign()
 		assert.Equal(t, !unbound, f.IsForeign())
-		assert.Equal(t, !unbound, kv.MeaningOf(f.Unable()).Kind == kv.OtherProgram)
+		assert.Equal(t, !unbound, kv.MeaningOf(f.Standing().Unable).Kind == kv.OtherProgram)
 		f.foreign = nil
 		f.RecheckForeign()
-		assert.NoError(t, f.Unable())
+		assert.NoError(t, f.Standing().Unable)
 	}
 }
 
@@ -95,9 +96,9 @@ func TestBackOffDoublesUntilAMinuteOfService(t *testing.T) {
 			f.Served(time.Minute - 1)
 			require.Equal(t, seconds*time.Second, f.BackOff(errTest))
 			synctest.Sleep(f.BackOffLeft() - 1)
-			require.ErrorIs(t, f.Unable(), errTest)
+			require.ErrorIs(t, f.Standing().Unable, errTest)
 			synctest.Sleep(1)
-			require.NoError(t, f.Unable())
+			require.NoError(t, f.Standing().Unable)
 		}
 		f.Served(time.Minute)
 		assert.Equal(t, time.Second, f.BackOff(errTest))

@@ -73,9 +73,6 @@ func (v *VIP) serve(ctx context.Context, lock lockView) outcome {
 	if !v.Keeping() {
 		v.fitness.Arrived(acquired.Previous, acquired.Busy)
 	}
-	if v.env.AttachWarnings.lift(v.Config()) {
-		v.Update()
-	}
 	if acquired.Inherited {
 		if o := v.adopter.onHold(ctx, s, acquired.Continued); o.done() {
 			return o
@@ -95,6 +92,7 @@ func (v *VIP) serve(ctx context.Context, lock lockView) outcome {
 func (v *VIP) serveBound(ctx context.Context, s *succession) outcome {
 	v.succession.Store(s)
 	defer v.succession.Store(nil)
+	defer v.fitness.Holds(false)()
 	defer v.waiting.begin("")
 	v.election.mayBind <- struct{}{}
 	defer func() { <-v.election.mayBind }()
