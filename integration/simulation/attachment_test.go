@@ -12,9 +12,6 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// provider is the service without which a host's hook cannot attach the first address.
-const provider = "provider"
-
 // onUnboundSites is onEqualUnboundSites with preempt, and the first host is preferred.
 func onUnboundSites(t *testing.T, test func(*testing.T, script)) {
 	onEqualUnboundSites(t, func(t *testing.T, s script) {
@@ -28,24 +25,25 @@ func onEqualUnboundSites(t *testing.T, test func(*testing.T, script)) {
 	inVariants(t, 2, func(t *testing.T, seed uint64) { test(t, newScript(t, seed, unboundConfig(1+int(seed)), 3)) })
 }
 
-// unboundConfig has addresses with bind = false, which form a group if there are several. The diary hook runs after the hook that
-// attaches the first address, and fails or hangs at random.
+// unboundConfig has addresses with bind = false, which form a group if there are several. The diary hook comes before the hook that
+// attaches them, and fails or hangs at random.
 func unboundConfig(addresses int) config.Config {
 	cfg := plainConfig(addresses)
+	cfg.Hooks = hooks
 	for i := range cfg.VIPs {
-		v := &cfg.VIPs[i]
-		v.Unbound = true
-		v.Interface = ""
-		v.HostCheck.Misses = 0
 		if addresses > 1 {
-			v.Group = "web"
+			cfg.VIPs[i].Group = "web"
 		}
 	}
-	cfg.Hooks = slices.Concat([]config.Hook{{
-		Name: "attach", On: []config.HookEvent{config.HookAcquired}, Command: []string{probeProgram, provider},
-		Timeout: config.DefaultHookTimeout, VIPs: []netip.Addr{cfg.VIPs[0].Addr()},
-	}}, hooks)
+	moveToCloud(&cfg, addressesOf(cfg)...)
 	return cfg
+}
+
+func addressesOf(cfg config.Config) (addrs []netip.Addr) {
+	for _, v := range cfg.VIPs {
+		addrs = append(addrs, v.Addr())
+	}
+	return addrs
 }
 
 // holder returns the node that holds the first address's lock.
@@ -63,7 +61,7 @@ func (s script) attachedTo(h *host) bool {
 // holdersDuring returns the nodes that get the first address's lock within a time, in order.
 func (s script) holdersDuring(d time.Duration) []string {
 	nodes := []string{s.holder()}
-	for began := time.Now(); time.Since(began) < d; time.Sleep(500 * ms) { // a host needs 3 s for its three tries
+	for began := time.Now(); time.Since(began) < d; time.Sleep(500 * ms) {
 		nodes = append(nodes, s.holder())
 	}
 	return slices.Compact(nodes)[1:]
@@ -78,7 +76,7 @@ func (s script) send(to *host) (withdraw func()) {
 func (s script) failAtPreferred() (repair func()) {
 	preferred := s.hosts[0]
 	assert.True(s.t, eventually(time.Minute, func() bool { return s.attachedTo(preferred) }))
-	repair = preferred.killService(provider)
+	repair = preferred.breakHook()
 	defer s.send(s.hosts[1])()
 	assert.True(s.t, eventually(time.Minute, func() bool { return s.readKeys().WhyWarning(s.addr.String(), preferred.name) != "" }), "no warning")
 	assert.True(s.t, eventually(time.Minute, func() bool { return slices.ContainsFunc(s.hosts[1:], s.attachedTo) }), "it stays")
@@ -89,11 +87,9 @@ func TestPreemptWaitsForAHostThatCannotAttach(t *testing.T) {
 	onUnboundSites(t, func(t *testing.T, s script) {
 		s.perform(func() {
 			repair := s.failAtPreferred()
-			assert.Empty(t, s.holdersDuring(9*time.Minute))
-			assert.Len(t, s.holdersDuring(3*time.Minute), 2, "there and back")
+			assert.Empty(t, s.holdersDuring(59*time.Minute))
 			repair()
-			assert.Empty(t, s.holdersDuring(17*time.Minute), "the second warning is twice as long")
-			assert.True(t, eventually(3*time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not return")
+			assert.True(t, eventually(2*time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not return")
 		})
 	})
 }
@@ -109,49 +105,92 @@ func TestARepairedHookIsTriedOnRequest(t *testing.T) {
 	})
 }
 
-// roundOfTries is enough time for three hosts to try in turn, although the diary hook may hang for 5 s at each event. It is shorter than a
-// warning.
-const roundOfTries = 50 * sec
+// longestShortTurn allows for the diary hook, which may hang for 5 s between two retries, and at the handover.
+const longestShortTurn = 40 * sec
 
-func TestHostsTryEverMoreRarelyWhileTheProviderIsDown(t *testing.T) {
-	onUnboundSites(t, func(t *testing.T, s script) {
+// nextHolder waits until the first address's lock has moved, and returns the new holder, and how long that took.
+func (s script) nextHolder() (*host, time.Duration) {
+	before, began := s.holder(), time.Now()
+	assert.True(s.t, eventually(10*time.Minute, func() bool { return s.holder() != before }), "it stays on %s", before)
+	return s.named(s.holder()), time.Since(began)
+}
+
+// forgetTurns restarts all agents, which ends their warnings.
+func (s script) forgetTurns() {
+	for _, h := range s.hosts {
+		s.replace(h, restart)
+	}
+}
+
+func TestHostsTakeTurnsWhileTheProviderIsDown(t *testing.T) {
+	onEqualUnboundSites(t, func(t *testing.T, s script) {
 		s.perform(func() {
-			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }))
-			repair := eachOf(s.hosts, func(h *host) func() { return h.killService(provider) })
-			defer s.send(s.hosts[1])()
-			assert.ElementsMatch(t, []string{s.hosts[0].name, s.hosts[1].name, s.hosts[2].name}, s.holdersDuring(roundOfTries))
-			moves := len(s.holdersDuring(5 * time.Minute))
-			assert.Greater(t, moves, len(s.hosts), "a round after one minute, and another after two more")
-			assert.LessOrEqual(t, moves, 2*len(s.hosts))
-			last := s.named(s.holder())
+			first := s.named(s.holder())
+			repair := eachOf(s.hosts, (*host).breakHook)
+			defer s.send(s.otherThan(first))()
+			holder, _ := s.nextHolder()
+			var round []*host
+			for turn := range 11 * len(s.hosts) {
+				if turn < len(s.hosts) {
+					assert.NotContains(t, round, holder, "a host that has not failed goes first")
+					round = append(round, holder)
+				}
+				assert.Equal(t, round[turn%len(s.hosts)].name, holder.name, "turn %d", turn)
+				var took time.Duration
+				holder, took = s.nextHolder()
+				if turn < 10*len(s.hosts) {
+					assert.True(t, took > shortTurn-sec && took < longestShortTurn, "turn %d takes %s", turn, took)
+				} else {
+					assert.True(t, took > 5*time.Minute-sec && took < 6*time.Minute, "turn %d takes %s", turn, took)
+				}
+			}
 			repair()
-			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(last) }), "the last host has not kept trying")
-			assert.True(t, eventually(11*time.Minute, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not return")
-			time.Sleep(10 * time.Minute) // until all warnings have ended
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(holder) }))
+			s.forgetTurns()
 		})
 	})
 }
 
-// The provider fails for some seconds, so the lock passes the healthy hosts, and reaches a host whose hook is broken for good.
-func TestLockLeavesABrokenHostSoon(t *testing.T) {
+// The provider fails until each host has had a turn, and then the hooks of all hosts but one are broken for good.
+func TestTheTurnsReachTheOnlyHostThatCanAttach(t *testing.T) {
 	story := func(t *testing.T, s script) {
-		healthy := s.hosts[:2]
-		broken := s.hosts[2]
-		s.preferForAll(healthy[0]) // so that it tries before the broken host
 		s.perform(func() {
-			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(healthy[0]) }))
-			repairBroken := broken.killService(provider)
-			repair := eachOf(healthy, func(h *host) func() { return h.killService(provider) })
-			defer s.send(healthy[1])()
-			assert.Equal(t, []string{healthy[1].name, healthy[0].name, broken.name}, s.holdersDuring(roundOfTries))
+			healthy := s.hosts[2]
+			repairOthers := eachOf(s.hosts[:2], (*host).breakHook)
+			repair := healthy.breakHook()
+			defer s.send(s.otherThan(s.named(s.holder())))()
+			time.Sleep(3 * longestShortTurn)
+			assert.True(t, eventually(3*longestShortTurn, func() bool { return s.holder() == healthy.name }), "it gets no turn")
+			s.nextHolder()
 			repair()
-			assert.True(t, eventually(time.Minute, func() bool { return slices.ContainsFunc(healthy, s.attachedTo) }), "it stays on the broken host")
-			repairBroken()
-			time.Sleep(10 * time.Minute) // until all warnings have ended
+			assert.True(t, eventually(2*longestShortTurn, func() bool { return s.attachedTo(healthy) }), "it stays on the broken hosts")
+			assert.Empty(t, s.holdersDuring(5*time.Minute))
+			repairOthers()
+			s.forgetTurns()
 		})
 	}
 	t.Run("without preempt", func(t *testing.T) { onEqualUnboundSites(t, story) })
 	t.Run("with preempt", func(t *testing.T) { onUnboundSites(t, story) })
+}
+
+// Clients reach the other address, and might not on the next host.
+func TestAGroupStaysIfOnlyAPartFails(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(2)
+		cfg.VIPs[0].Group, cfg.VIPs[1].Group = "web", "web"
+		cfg.VIPs[1].Unbound = seed == 0
+		moveToCloud(&cfg, cfg.VIPs[0].Addr())
+		s := newScript(t, seed, cfg, 2)
+		s.perform(func() {
+			broken := s.otherThan(s.named(s.holder()))
+			repair := broken.breakHook()
+			defer s.send(broken)()
+			assert.Equal(t, []string{broken.name}, s.holdersDuring(2*time.Minute))
+			assert.Equal(t, kv.Unattached, s.readKeys().FailingMeans(s.addr.String()).Kind)
+			repair()
+			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(broken) }))
+		})
+	})
 }
 
 // Consul calls the first host's dead service only a warning, and the provider fails while the address leaves that host.
@@ -168,7 +207,7 @@ func TestAFailingHookSendsNoAddressBackToADeadService(t *testing.T) {
 		s.preemptFor(dead)
 		s.perform(func() {
 			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(dead) }))
-			repair := eachOf(s.hosts, func(h *host) func() { return h.killService(provider) })
+			repair := eachOf(s.hosts, (*host).breakHook)
 			pass := dead.warn()
 			assert.Equal(t, []string{healthy.name}, s.holdersDuring(3*time.Minute))
 			repair()
@@ -184,7 +223,7 @@ func TestARestartMovesOnlyAnAddressThatWasNeverAttached(t *testing.T) {
 		s.perform(func() {
 			first := s.hosts[0]
 			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(first) }))
-			repair := first.killService(provider)
+			repair := first.breakHook()
 			for _, end := range []func(*cluster, fault) func(){restart, killAndStart} {
 				s.replace(first, end)
 				assert.Empty(t, s.holdersDuring(time.Minute))
@@ -194,7 +233,7 @@ func TestARestartMovesOnlyAnAddressThatWasNeverAttached(t *testing.T) {
 			repair()
 
 			second := s.hosts[1]
-			repair = second.killService(provider)
+			repair = second.breakHook()
 			unpin := s.written(s.keys.Pin(s.addr.String()), second.name)
 			time.Sleep(30 * sec)
 			s.replace(second, restart)

@@ -211,7 +211,12 @@ var excuses = []*excuse{
 		when:   "the owner's service has a warning, which its own load may cause",
 		covers: "those whose service Consul checks, until they must be at rest", bound: anyTransfers, manual: warningRules,
 	},
-	// This is the only excuse for an address that does not come to rest.
+	// Only the next two rows excuse an address that does not come to rest.
+	{
+		name:   hostsTakeTurns,
+		when:   "no host that may take the address can attach it",
+		covers: "those with bind = false", bound: whileItLasts, manual: "docs/reference/hooks.md#when-the-hook-fails",
+	},
 	{
 		name: backToTheLoad, transfer: situation.preemptedIntoLoad,
 		when:   "the successor is preferred and cannot bear the load, but its service does not flap",
@@ -438,6 +443,7 @@ const (
 	muteVictim          = "mute victim"
 	hinderedStop        = "hindered stop"
 	overlappingFaults   = "overlapping faults"
+	hostsTakeTurns      = "turns"
 	backToTheLoad       = "back to the load"
 	expiredCheck        = "expired check"
 	settlesLate         = "settling after a back-off"

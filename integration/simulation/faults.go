@@ -292,6 +292,7 @@ func init() {
 	kinds = append(kinds, groupFaults...)
 	kinds = append(kinds, serviceFaults...)
 	kinds = append(kinds, warningFaults...)
+	kinds = append(kinds, providerFaults...)
 	kinds = append(kinds, keepingKinds()...)
 	kinds = append(kinds, successorFaults...)
 	kinds = append(kinds, serverFaults...)

@@ -70,7 +70,7 @@ func (c *cluster) removeVIP(cfg *config.Config, addr netip.Addr) {
 	if slices.ContainsFunc(c.base.VIPs, func(v config.VIP) bool { return v.Service != "" }) {
 		return
 	}
-	for i := range cfg.Hooks {
+	for i := range c.base.Hooks {
 		cfg.Hooks[i].VIPs = nil
 		for _, v := range cfg.VIPs {
 			cfg.Hooks[i].VIPs = append(cfg.Hooks[i].VIPs, v.Addr())
@@ -98,7 +98,7 @@ func reconfigureHooks(c *cluster, f fault) func() {
 		defer time.Sleep(2 * sec) // so that the hooks of the round's next faults are judged
 	}
 	return c.reconfigure(c.at(f), func(cfg *config.Config) {
-		for i := range cfg.Hooks {
+		for i := range c.base.Hooks {
 			cfg.Hooks[i].Command = []string{"diary", "new"}
 		}
 	})

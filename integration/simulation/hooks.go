@@ -53,12 +53,7 @@ func (d *diary) run(ctx context.Context, args, env []string) command.Result {
 	if err := d.p.gate.pass(); err != nil {
 		return command.Result{Err: err}
 	}
-	told := map[string]string{}
-	for _, v := range env {
-		if name, value, ok := strings.Cut(v, "="); ok {
-			told[strings.TrimPrefix(name, "CONSUL_VIP_HOOK_")] = value
-		}
-	}
+	told := toldBy(env)
 	d.judgeProgram(args, told["ADDRESS"])
 	takes, fails := d.begin(told)
 	select {
@@ -68,6 +63,17 @@ func (d *diary) run(ctx context.Context, args, env []string) command.Result {
 	}
 	d.end(told, fails)
 	return command.Result{Err: fails}
+}
+
+// toldBy returns the variables of a hook's environment, without their prefix.
+func toldBy(env []string) map[string]string {
+	told := map[string]string{}
+	for _, v := range env {
+		if name, value, ok := strings.Cut(v, "="); ok {
+			told[strings.TrimPrefix(name, "CONSUL_VIP_HOOK_")] = value
+		}
+	}
+	return told
 }
 
 // attaches reports whether a hook runs to attach an address with bind = false.
@@ -141,7 +147,7 @@ func (d *diary) begin(told map[string]string) (takes time.Duration, fails error)
 	if d.rand.IntN(4) == 0 {
 		fails = errHook
 	}
-	if attaches(told) && d.failed[addr] >= 2 { // a third failure would move the address, and the judges know of no fault
+	if attaches(told) && d.failed[addr] >= 2 { // a third failure could move the address, and the judges know of no fault
 		return 0, nil
 	}
 	return takes, fails

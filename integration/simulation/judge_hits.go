@@ -102,7 +102,7 @@ func (j *judge) add(h hit) {
 	j.hits = append(j.hits, &h)
 	for addr, a := range j.cases {
 		clear(a.granted)
-		a.restless = 0
+		a.restless, a.turns.owedSince = 0, h.began
 		if a.checked && !a.Settled(h.began) && j.crowded(addr) { // the host check may give no verdict now
 			j.chargeFor(excuseNamed(overlappingFaults), addr, availability.DeadLink, 0)
 		}

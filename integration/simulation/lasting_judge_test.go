@@ -18,6 +18,7 @@ const (
 	promisedPasses = "That host has no warning if a working candidate has Consul, no drain and no warning, unless the address's own load causes warnings."
 	promisedKept   = "If there are candidates but none works, the address stays bound, unless `when_none_fit` releases it."
 	promisedLock   = "When all faults have ended, the owner holds the lock."
+	promisedTurns  = "The hosts take turns while no candidate that works can attach the address."
 
 	// No layout with failover has such an address, so isCandidate does not ask. TestOutsiderNeedsALocalCheck shows the limit.
 	notPromised = "With only a `service` check or a pool, a standby without Consul is no candidate."
@@ -46,12 +47,19 @@ func (a aftermath) broken() string {
 	passes := func(h role) bool {
 		return a.works(h) && a.hasConsul(h) && !a.story.has(drainHost, h) && !a.story.has(warningService, h) && !a.story.anywhere(overload)
 	}
+	working := slices.DeleteFunc(slices.Clone(candidates), func(h role) bool { return !a.works(h) })
+	unattachable := !slices.ContainsFunc(working, a.hookWorks) && slices.ContainsFunc(a.owners, func(o []role) bool { return len(o) == 0 }) &&
+		(a.story.anywhere(brokenHook) || a.story.anywhere(deadProvider))
 	switch {
+	case unattachable && len(working) > 1 && !a.restless:
+		return promisedTurns
+	case unattachable && (len(working) > 1 || !a.restless):
+		return ""
 	case a.restless, a.changes > 2*3*len(a.owners): // a move is an unbind and a bind
 		return promisedRest
 	case slices.ContainsFunc(a.owners, func(o []role) bool { return len(o) > 1 }):
 		return promisedOne
-	case slices.ContainsFunc(candidates, a.works) && !slices.ContainsFunc(hosts, servesAll):
+	case len(working) > 0 && !slices.ContainsFunc(hosts, servesAll):
 		return promisedServed
 	case slices.ContainsFunc(candidates, passes) && !slices.ContainsFunc(hosts, func(h role) bool { return servesAll(h) && !a.story.has(warningService, h) }):
 		return promisedPasses
@@ -63,13 +71,17 @@ func (a aftermath) broken() string {
 	return ""
 }
 
+func (a aftermath) hookWorks(h role) bool {
+	return !a.story.has(brokenHook, h) && !a.story.anywhere(deadProvider)
+}
+
 // isCandidate follows the manual's list below the promises.
 func (a aftermath) isCandidate(h role) bool {
 	s := a.story
 	failover := a.layout.has("failover") && (a.layout.has("ipv6") || !s.anywhere(lostAddress))
 	alone := !slices.ContainsFunc(a.layout.roles(), func(o role) bool { return a.runs(o) && a.hasConsul(o) })
 	takes := !s.has(drainHost, h) && (a.hasConsul(h) || failover && !s.has(lostAddress, h))
-	keeps := h == a.before && (a.hasConsul(h) || failover || !a.layout.has("release") && alone)
+	keeps := h == a.before && !a.layout.has("cloud") && (a.hasConsul(h) || failover || !a.layout.has("release") && alone)
 	allowed := !s.anywhere(pinToHost) || s.has(pinToHost, h)
 	return a.runs(h) && !s.has(lostLink, h) && !s.has(lostLink2, h) && allowed && (takes || keeps)
 }
@@ -91,7 +103,7 @@ func TestPromisesAreInTheManual(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(root, "docs/internals/rare-moves.md"))
 	require.NoError(t, err)
 	text := strings.Join(strings.Fields(string(page)), " ")
-	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedPasses, promisedKept, promisedLock, notPromised} {
+	for _, promise := range []string{promisedRest, promisedOne, promisedServed, promisedPasses, promisedKept, promisedLock, promisedTurns, notPromised} {
 		require.True(t, strings.Contains(text, promise), "the manual does not say: %s", promise)
 	}
 }

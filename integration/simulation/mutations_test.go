@@ -28,7 +28,7 @@ type mutation struct {
 // root is the root of the module.
 var root = filepath.Join("..", "..")
 
-var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations, poolMutations, availabilityMutations, failoverMutations, historyMutations, restartMutations, lastingMutations)
+var mutations = slices.Concat(takeoverMutations, leaseMutations, serviceMutations, reloadMutations, keepMutations, successorMutations, poolMutations, availabilityMutations, failoverMutations, historyMutations, restartMutations, lastingMutations, attachMutations)
 
 // apply returns the absolute path of the mutation's file, and its changed text.
 func (m mutation) apply(t *testing.T) (file, text string) {

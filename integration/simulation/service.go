@@ -67,6 +67,9 @@ func (p *process) runProgram(ctx context.Context, s command.Spec) command.Result
 	if reason := p.host.failure(s.Args[1]); reason != "" {
 		return command.Result{Err: errors.New(reason)}
 	}
+	if s.Args[1] == provider {
+		p.host.attach(netip.MustParseAddr(toldBy(s.Env)["ADDRESS"]))
+	}
 	return command.Result{}
 }
 

@@ -21,6 +21,9 @@ func tableOfTroubles() *costTable {
 	for _, tr := range troubles {
 		table.events = append(table.events, []costRow{{name: tr.String(), measure: tr.measure}})
 	}
+	for _, tr := range cloudTroubles {
+		table.events = append(table.events, []costRow{{name: tr.String(), measure: tr.measure}})
+	}
 	return table
 }
 

@@ -222,7 +222,7 @@ func (c *cluster) wrongHooks(addr netip.Addr, owner *host) string {
 	defer c.mu.Unlock()
 	for _, h := range c.hosts {
 		v, _ := h.vip(addr)
-		if len(h.config.Hooks) == 0 || h.process == nil {
+		if !slices.ContainsFunc(h.config.Hooks, func(k config.Hook) bool { return k.Name != provider }) || h.process == nil {
 			continue
 		}
 		switch fitness := h.process.diary.toldFitness(addr); {
