@@ -302,7 +302,7 @@ func (s *releasedSite) onlyTheProviderDecides() {
 	s.does(s.owner, moveCommand(cloudAddress, s.spare))
 	hold := s.cloudHold()
 	tried := s.local[s.spare].count("/chat")
-	s.Await(scene.Expect("four more failures of the chat's hook", func() error { // three of the first hook would move the address
+	s.Await(scene.Expect("four more failures of the chat's hook", func() error { // as many would end the turn of the hook that attaches
 		if runs := s.local[s.spare].count("/chat") - tried; runs < 4 {
 			return fmt.Errorf("%d", runs)
 		}

@@ -20,19 +20,20 @@ func setAttach(s *scene.Scene, h *lab.Host, script string) {
 	s.NoError(os.Rename(attachScript(s, h)+".new", attachScript(s, h)))
 }
 
-// startUnbound starts an agent with bind = false, whose second hook always fails.
+// startUnbound starts an agent with bind = false, whose first hook always fails, and does not attach.
 func startUnbound(s *scene.Scene, h *lab.Host, attach string) {
 	s.T.Helper()
 	setAttach(s, h, attach)
 	s.StartFrom(h, s.Configure(h, s.Head(scene.Config{})+scene.Block(s.VIP, "bind = false")+fmt.Sprintf(`
+hook "chat" {
+  on      = ["acquired"]
+  command = ["false"]
+}
 hook "attach" {
   on      = ["acquired"]
   command = ["sh", %q]
   timeout = "1m"
-}
-hook "chat" {
-  on      = ["acquired"]
-  command = ["false"]
+  attach  = true
 }
 `, attachScript(s, h))))
 	s.Await(s.Store.MemberOn(h))
@@ -84,7 +85,7 @@ func TestSlowHookThatAttaches(t *testing.T) {
 }
 
 // TestGroupAtAProviderThatAttachesInTurn has a provider that refuses each request for a server while it changes that server. One
-// change takes longer than the first three tries of the other address.
+// change takes longer than a short turn.
 func TestGroupAtAProviderThatAttachesInTurn(t *testing.T) {
 	t.Parallel()
 	s := scene.NewOf(t, scene.EveryAddress, scene.IPv4.Next(), scene.IPv4.Next())
@@ -102,7 +103,7 @@ hook "attach" {
 	}
 	start(h1, "true")
 	s.CLI.Succeed(h1, "move", "web", "-to=h1")
-	start(h2, "flock -n $0.lock sleep 5")
+	start(h2, "flock -n $0.lock sleep 17")
 	s.CLI.Succeed(h1, "move", "web", "-to=h2")
 	s.NotContains(s.CLI.Succeed(h1, "status"), "warning")
 }
