@@ -27,23 +27,30 @@ func rendered(t *testing.T, job string) (texts []string) {
 // renderedWith is rendered behind a pipe that writes this line end.
 func renderedWith(t *testing.T, job, lineEnd string) (texts []string) {
 	t.Helper()
-	file, diags := hclsyntax.ParseConfig([]byte(strings.ReplaceAll(printable.Text(job), "\n", lineEnd)), "job", hcl.InitialPos)
-	require.Empty(t, diags)
-	require.Empty(t, hclsyntax.VisitAll(file.Body.(*hclsyntax.Body), func(n hclsyntax.Node) hcl.Diagnostics {
-		a, ok := n.(*hclsyntax.Attribute)
-		if !ok || a.Name != "data" {
-			return nil
-		}
-		data, diags := a.Expr.Value(nil)
-		require.Empty(t, diags)
-		tmpl, err := template.New("").Funcs(template.FuncMap{"env": strings.ToLower}).Parse(data.AsString())
+	for _, data := range parsed(t, strings.ReplaceAll(printable.Text(job), "\n", lineEnd)) {
+		tmpl, err := template.New("").Funcs(template.FuncMap{"env": strings.ToLower}).Parse(data)
 		require.NoError(t, err)
 		var text strings.Builder
 		require.NoError(t, tmpl.Execute(&text, nil))
 		texts = append(texts, text.String())
+	}
+	return texts
+}
+
+// parsed returns each attribute named data as Nomad stores it, in the order of the job.
+func parsed(t *testing.T, job string) (templates []string) {
+	t.Helper()
+	file, diags := hclsyntax.ParseConfig([]byte(job), "job", hcl.InitialPos)
+	require.Empty(t, diags)
+	require.Empty(t, hclsyntax.VisitAll(file.Body.(*hclsyntax.Body), func(n hclsyntax.Node) hcl.Diagnostics {
+		if a, ok := n.(*hclsyntax.Attribute); ok && a.Name == "data" {
+			data, diags := a.Expr.Value(nil)
+			require.Empty(t, diags)
+			templates = append(templates, data.AsString())
+		}
 		return nil
 	}))
-	return texts
+	return templates
 }
 
 func FuzzLiteral(f *testing.F) {
@@ -54,7 +61,9 @@ func FuzzLiteral(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		require.Equal(t, []string{text}, rendered(t, "data = <<EOT\n"+literal(text)+"EOT\n"))
+		job := "data = <<EOT\n" + literal(text) + "EOT\n"
+		require.Equal(t, []string{text}, rendered(t, job))
+		require.Equal(t, text, unescape(parsed(t, job)[0]))
 	})
 }
 

@@ -22,7 +22,7 @@ type Options struct {
 
 	nomad       nomad.Version
 	nodePool    string
-	constraints []constraint
+	constraints []Constraint
 }
 
 var variableSyntax = regexp.MustCompile(`^[A-Za-z_]\w*=`)

@@ -21,11 +21,45 @@ const (
 // nodeAttributes are the node.* that Nomad's scheduler resolves (resolveTarget in its feasible.go). It lacks node.region.
 var nodeAttributes = []string{"node.unique.name", "node.unique.id", "node.datacenter", "node.class", poolAttribute}
 
-type constraint struct{ Attribute, Operator, Value string }
+// Constraint is a constraint block of the job. Its attribute has no "${" and "}".
+type Constraint struct{ Attribute, Operator, Value string }
+
+// onlyLinux is the constraint that each job has.
+var onlyLinux = Constraint{"attr.kernel.name", "=", "linux"}
+
+// Conditions returns the values of -constraint that give this block, or nil if only a job file can.
+func (c Constraint) Conditions() (conditions []string) {
+	if c.Operator == "=" || c.Operator == "!=" {
+		return []string{c.Attribute + c.Operator + c.Value}
+	}
+	var values []string
+	for _, quoted := range alternative.FindAllString(strings.TrimSuffix(strings.TrimPrefix(c.Value, "^("), ")$"), -1) {
+		value := escaped.ReplaceAllString(quoted, "$1")
+		values = append(values, value)
+		conditions = append(conditions, c.Attribute+"="+value)
+	}
+	if c != anyOf(c.Attribute, values) {
+		return nil
+	}
+	return conditions
+}
+
+// anyOf returns the block that allows several values for an attribute. Nomad's set_contains_any would split a value at commas.
+func anyOf(attribute string, values []string) Constraint {
+	var quoted []string
+	for _, value := range values {
+		quoted = append(quoted, regexp.QuoteMeta(value))
+	}
+	return Constraint{attribute, "regexp", "^(" + strings.Join(quoted, "|") + ")$"}
+}
 
 var (
 	constraintSyntax = regexp.MustCompile(`^((?:node|attr|meta)(?:\.[A-Za-z_][\w-]*)+) *(!?=) *([^= ].*)$`)
 	poolSyntax       = regexp.MustCompile(`^[\w-]{1,128}$`)
+
+	// These match one value in the expression of [anyOf], and an escaped character in that value.
+	alternative = regexp.MustCompile(`(\\.|[^|])+`)
+	escaped     = regexp.MustCompile(`\\(.)`)
 )
 
 // SetNodePool takes the name of a node pool, or "all".
@@ -46,7 +80,7 @@ func (o *Options) AddConstraint(text string) error {
 	if strings.HasPrefix(found[1], "node.") && !slices.Contains(nodeAttributes, found[1]) {
 		return fmt.Errorf("%s is unknown to Nomad's constraints; use one of %s", found[1], strings.Join(nodeAttributes, ", "))
 	}
-	o.constraints = append(o.constraints, constraint{found[1], found[2], found[3]})
+	o.constraints = append(o.constraints, Constraint{found[1], found[2], found[3]})
 	return nil
 }
 
@@ -81,7 +115,7 @@ func (o *Options) oneOf(attribute string) (values []string) {
 
 func (o *Options) allows(attribute, value string) bool {
 	values := o.oneOf(attribute)
-	return (len(values) == 0 || slices.Contains(values, value)) && !slices.Contains(o.constraints, constraint{attribute, "!=", value})
+	return (len(values) == 0 || slices.Contains(values, value)) && !slices.Contains(o.constraints, Constraint{attribute, "!=", value})
 }
 
 // pool returns the job's node_pool, or an empty string for Nomad's default. Nomad applies constraints only within that
@@ -97,14 +131,10 @@ func (o *Options) pool() string {
 }
 
 // constraintBlocks joins the values for one attribute into one block, because a client must meet all blocks.
-func (o *Options) constraintBlocks() (blocks []constraint) {
+func (o *Options) constraintBlocks() (blocks []Constraint) {
 	for _, c := range o.constraints {
 		if values := o.oneOf(c.Attribute); c.Operator == "=" && len(values) > 1 {
-			for i, value := range values {
-				values[i] = regexp.QuoteMeta(value)
-			}
-			c.Operator = "regexp" // set_contains_any would split at commas
-			c.Value = "^(" + strings.Join(values, "|") + ")$"
+			c = anyOf(c.Attribute, values)
 		}
 		if !slices.Contains(blocks, c) {
 			blocks = append(blocks, c)
