@@ -11,15 +11,27 @@ import (
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
-// client is a Nomad client that has, or had, an allocation of the job.
-type client struct {
+// host is a Nomad client.
+type host struct {
 	id, name   string
 	address    netip.Addr // of its Nomad agent
 	consulNode string     // the name of its Consul agent; empty if Nomad cannot reach that
-	connected  bool
-	eligible   bool
-	alloc      *api.AllocationListStub // the latest one
-	agentRan   bool                    // in that allocation or an earlier one
+}
+
+func hostOf(n *api.NodeListStub) host {
+	address, _ := netip.ParseAddr(n.Address)
+	return host{id: n.ID, name: n.Name, address: address}
+}
+
+func (h host) String() string { return h.name }
+
+// client is a host that has, or had, an allocation of the job.
+type client struct {
+	host
+	connected bool
+	eligible  bool
+	alloc     *api.AllocationListStub // the latest one
+	agentRan  bool                    // in that allocation or an earlier one
 }
 
 // clientsOf returns the clients of a job's allocations, ordered by name.
@@ -35,11 +47,8 @@ func clientsOf(nodes []*api.NodeListStub, allocs []*api.AllocationListStub) (cli
 		if own == nil {
 			continue
 		}
-		address, _ := netip.ParseAddr(n.Address)
 		clients = append(clients, client{
-			id:        n.ID,
-			name:      n.Name,
-			address:   address,
+			host:      hostOf(n),
 			connected: n.Status == api.NodeStatusReady,
 			eligible:  n.SchedulingEligibility == api.NodeSchedulingEligible,
 			alloc:     slices.MaxFunc(own, func(a, b *api.AllocationListStub) int { return cmp.Compare(a.CreateIndex, b.CreateIndex) }),
@@ -66,14 +75,30 @@ func (c client) off() bool {
 	return !c.connected && (c.wanted() || c.alloc.ClientStatus == api.AllocClientStatusLost)
 }
 
-// member returns the name of the client's agent among the members, or "". A member can have any name, and Nomad and Consul may
+// runs reports whether the allocation's task may still be running, also if Nomad no longer wants it.
+func (c client) runs() bool {
+	return c.connected && (c.alloc.ClientStatus == api.AllocClientStatusRunning || c.alloc.ClientStatus == api.AllocClientStatusPending)
+}
+
+// membersOf returns the members that the job runs on some clients, sorted.
+func membersOf(clients []client, keys *kv.State) (members []string) {
+	for _, c := range clients {
+		if name := c.member(keys); name != "" && c.wanted() {
+			members = append(members, name)
+		}
+	}
+	slices.Sort(members)
+	return members
+}
+
+// member returns the name of the host's agent among the members, or "". A member can have any name, and Nomad and Consul may
 // each have their own name for the host. So the names that Nomad and the member have for the Consul agent go first.
-func (c client) member(keys *kv.State) string {
+func (h host) member(keys *kv.State) string {
 	names := slices.Sorted(maps.Keys(keys.Members))
 	for _, isOwn := range []func(kv.Member) bool{
-		func(m kv.Member) bool { return c.consulNode != "" && m.Agent.Node == c.consulNode },
-		func(m kv.Member) bool { return hasAddress(m, c.address) },
-		func(m kv.Member) bool { return cmp.Or(m.Agent.Node, m.Node) == c.name },
+		func(m kv.Member) bool { return h.consulNode != "" && m.Agent.Node == h.consulNode },
+		func(m kv.Member) bool { return hasAddress(m, h.address) },
+		func(m kv.Member) bool { return cmp.Or(m.Agent.Node, m.Node) == h.name },
 	} {
 		if i := slices.IndexFunc(names, func(name string) bool { return isOwn(keys.Members[name]) }); i >= 0 {
 			return names[i]

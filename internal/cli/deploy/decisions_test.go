@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/nomad/api"
 	"github.com/stretchr/testify/assert"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -70,45 +72,134 @@ func TestTrial(t *testing.T) {
 		checking = sighting{started: true, joined: true, fault: errLate}
 		well     = sighting{started: true, joined: true}
 	)
+	down := sighting{started: true, joined: true, fault: errLate, down: true}
+	exiting := func(s int) sighting { return sighting{started: true, joined: true, exits: uint64(s / 2)} }
 	for name, tt := range map[string]struct {
-		at      func(second int) sighting
-		verdict int // in seconds
-		fault   error
+		at             func(second int) sighting
+		patient, hasty int // the second of the verdict
+		fault          error
 	}{
-		"well from the start": {func(int) sighting { return well }, 3, nil},
-		"ready late":          {func(s int) sighting { return pick(s < 10, checking, well) }, 10, nil},
-		"a slow process":      {func(s int) sighting { return pick(s < 10, starting, well) }, 13, nil},
-		"a slow pull":         {func(s int) sighting { return pick(s < 200, pending, well) }, 203, nil},
-		"never started":       {func(int) sighting { return pending }, 301, errLate},
-		"never ready":         {func(int) sighting { return checking }, 19, errLate},
-		"well by inheritance": {func(s int) sighting { return pick(s < 3, well, checking) }, 19, errLate},
-		"failed for good":     {func(int) sighting { return sighting{ended: true, fault: errLate} }, 0, errLate},
-		"a crash every 2 s":   {func(s int) sighting { return sighting{started: true, joined: true, restarts: uint64(s / 2)} }, 19, errUnsteady},
+		"well from the start":    {func(int) sighting { return well }, 3, 3, nil},
+		"ready late":             {func(s int) sighting { return pick(s < 10, checking, well) }, 10, 10, nil},
+		"a slow process":         {func(s int) sighting { return pick(s < 10, starting, well) }, 13, 13, nil},
+		"a slow pull":            {func(s int) sighting { return pick(s < 200, pending, well) }, 203, 203, nil},
+		"never started":          {func(int) sighting { return pending }, 301, 301, errLate},
+		"never ready":            {func(int) sighting { return checking }, 19, 19, errLate},
+		"well by inheritance":    {func(s int) sighting { return pick(s < 3, well, checking) }, 19, 19, errLate},
+		"failed for good":        {func(int) sighting { return sighting{ended: true, fault: errLate} }, 0, 0, errLate},
+		"one exit":               {func(s int) sighting { return exiting(min(s, 2)) }, 5, 5, nil},
+		"an exit every 2 s":      {exiting, 19, 4, errUnsteady},
+		"an address is down":     {func(int) sighting { return down }, 19, 3, errLate},
+		"down until checks rise": {func(s int) sighting { return pick(s < 3, down, well) }, 3, 3, nil},
+		"down for one look":      {func(s int) sighting { return pick(s == 5, down, checking) }, 19, 19, errLate},
 	} {
-		var (
-			trial  trial
-			fault  error
-			second = -1
-		)
-		for !trial.over {
-			second++
-			fault = trial.see(tt.at(second), time.Unix(int64(second), 0), limits{checks: 3 * time.Second, verdict: 18 * time.Second})
+		for hasty, want := range map[bool]int{false: tt.patient, true: tt.hasty} {
+			var (
+				trial  trial
+				fault  error
+				second = -1
+			)
+			for !trial.over {
+				second++
+				fault = trial.see(tt.at(second), time.Unix(int64(second), 0), limits{checks: 3 * time.Second, verdict: 18 * time.Second}, hasty)
+			}
+			assert.Equal(t, want, second, "%s, hasty: %t", name, hasty)
+			assert.Equal(t, tt.fault, fault, "%s, hasty: %t", name, hasty)
 		}
-		assert.Equal(t, tt.verdict, second, name)
-		assert.Equal(t, tt.fault, fault, name)
 	}
 }
 
-func pick(first bool, a, b sighting) sighting {
+func pick[T any](first bool, a, b T) T {
 	if first {
 		return a
 	}
 	return b
 }
 
+func TestDemand(t *testing.T) {
+	var (
+		nothing = demand{}
+		turn    = demand{turn: true}
+		plain   = demand{trial: true}
+	)
+	strict := func(c consequence) demand { return demand{trial: true, hasty: true, newHooks: true, onFault: c} }
+	fails := func(fault error, c consequence) demand { return demand{fault: fault, onFault: c} }
+	always := func(fault error) [4]demand {
+		return [4]demand{fails(fault, halts), fails(fault, warned), fails(fault, noted), fails(fault, noted)}
+	}
+	for name, tt := range map[string]struct {
+		situation
+		want [4]demand // in an update, a forced update, a revert and a take-back
+	}{
+		"a new agent":        {situation{standing: updated, hadAgent: true, replaced: true}, [4]demand{strict(halts), strict(warned), plain, {trial: true, allFit: true}}},
+		"an agent that runs": {situation{standing: updated, hadAgent: true}, [4]demand{strict(halts), strict(warned), nothing, nothing}},
+		"a first agent":      {situation{standing: updated, replaced: true}, [4]demand{strict(noted), strict(noted), nothing, nothing}},
+		"a judged agent":     {situation{standing: updated, hadAgent: true, replaced: true, judged: true}, [4]demand{}},
+		"an old agent":       {situation{standing: outdated, hadAgent: true}, [4]demand{turn, turn, turn, turn}},
+
+		"off since before":     {situation{standing: off, hadAgent: true}, [4]demand{}},
+		"off during its trial": {situation{standing: off, hadAgent: true, replaced: true}, always(errCutOff)},
+		"off after its trial":  {situation{standing: off, hadAgent: true, replaced: true, judged: true}, [4]demand{}},
+
+		"not placed yet":    {situation{standing: absent, hadAgent: true}, [4]demand{}},
+		"not placed":        {situation{standing: absent, hadAgent: true, overdue: true}, always(errUnplaced)},
+		"never placed":      {situation{standing: absent, overdue: true}, [4]demand{}},
+		"excluded by force": {situation{standing: absent, hadAgent: true, excluded: true, overdue: true}, [4]demand{2: fails(errUnplaced, noted), 3: fails(errUnplaced, noted)}},
+
+		"ineligible":          {situation{standing: skipped, hadAgent: true}, [4]demand{fails(errIneligible, halts), fails(errIneligible, warned)}},
+		"ineligible by force": {situation{standing: skipped, hadAgent: true, excluded: true}, [4]demand{}},
+	} {
+		for i, p := range []purpose{update, forcedUpdate, revert, takeBack} {
+			assert.Equal(t, tt.want[i], demandOf(p, tt.situation), "%s, purpose %d", name, p)
+		}
+	}
+}
+
+func TestHarmOfAnUnfinishedUpdate(t *testing.T) {
+	const (
+		fit     = `"vips":{"10.0.0.1":100}`
+		notFit  = `"vips":{"10.0.0.1":2102},"unfit":{"dead":["10.0.0.1"]}`
+		unable  = `"ineligible":{"dead":["10.0.0.1"]}`
+		another = `"vips":{"10.0.0.1":100,"10.0.0.2":100}`
+	)
+	for name, tt := range map[string]struct {
+		h1, h2, h3 string // h1 holds the address
+		updated    string
+		harms      bool
+	}{
+		"all are fit":                   {fit, fit, fit, "h2", false},
+		"the updated host is not fit":   {fit, notFit, fit, "h2", true},
+		"it cannot take the address":    {fit, unable, fit, "h2", true},
+		"a replica is updated":          {fit, notFit, notFit, "h2", false},
+		"the primary is updated":        {fit, notFit, notFit, "h1 h2", false},
+		"the primary is harmed":         {notFit, notFit, notFit, "h1", true},
+		"the service was dead before":   {notFit, notFit, notFit, "h2", false},
+		"all are updated and harmed":    {notFit, notFit, notFit, "h1 h2 h3", true},
+		"the update removes an address": {another, fit, another, "h2", false},
+	} {
+		u := unfinished{updated: strings.Fields(tt.updated)}
+		u.untouched = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(u.updated, h) })
+		keys := keysOf(map[string]string{"h1": tt.h1, "h2": tt.h2, "h3": tt.h3}, address)
+		assert.Equal(t, tt.harms, u.harms(fixture.Config(t, "", address), keys), name)
+	}
+}
+
+func TestNewHooks(t *testing.T) {
+	old := []config.Hook{{Name: "same", Command: []string{"a"}}, {Name: "other command", Command: []string{"a"}}, {Name: "gone"}}
+	now := []config.Hook{{Name: "same", Command: []string{"a"}, Timeout: time.Minute}, {Name: "other command", Command: []string{"a", "b"}}, {Name: "added"}}
+	assert.Equal(t, []string{"other command", "added"}, newHooks(old, now))
+}
+
+func TestAddressesOfAJobWithoutAgents(t *testing.T) {
+	c := compare(fixture.Config(t, "", "10.0.0.1"), fixture.Config(t, "", "10.0.0.1", "10.0.0.2"), keysOf(nil), nil, nil)
+	assert.Equal(t, []string{"- 10.0.0.2"}, c.lines())
+	assert.Len(t, c.objections(), 1)
+}
+
 func TestChanges(t *testing.T) {
 	keys := keysOf(map[string]string{
-		"h1": `"vips":{"10.0.0.1":100,"10.0.0.20":100},"ineligible":{"no such interface":["10.9.0.1"]},"services":{"shop":["10.0.0.20"]},` +
+		"h1": `"vips":{"10.0.0.1":100,"10.0.0.20":100},"ineligible":{"no such interface":["10.9.0.1"]},"meanings":{"no such interface":{"kind":"no-interface"}},` +
+			`"services":{"shop":["10.0.0.20"]},` +
 			`"pools":{"defined":[{"name":"p","addresses":["10.0.0.20-10.0.0.29"]}]}`,
 		"systemd": `"vips":{"10.0.0.99":100}`,
 	}, "10.0.0.1", "10.0.0.20=shop")
@@ -124,7 +215,7 @@ func TestChanges(t *testing.T) {
 	for name, tt := range map[string]struct{ config, remove, lines, refusals string }{
 		"nothing":                 {one + unused + same, "", "No address comes or goes.", ""},
 		"an address comes":        {one + two + unused + same, "", "+ 10.0.0.2", ""},
-		"an unserved one goes":    {one + two + same, "", "+ 10.0.0.2; - 10.9.0.1", ""},
+		"a typo is undone":        {one + two + same, "", "+ 10.0.0.2; - 10.9.0.1", ""},
 		"a served one goes":       {unused + same, "", "- 10.0.0.1, which h1 serves", "lacks"},
 		"with -remove":            {unused + same, "10.0.0.1", "- 10.0.0.1, which h1 serves", ""},
 		"a typo with -remove":     {two + unused + same, "10.0.0.1", "+ 10.0.0.2; - 10.0.0.1, which h1 serves", "both"},
@@ -133,7 +224,7 @@ func TestChanges(t *testing.T) {
 		"a pool is narrowed":      {one + unused + pool("10.0.0.21-10.0.0.29", "*"), "10.0.0.20", "+ 10.0.0.21-10.0.0.29 in a pool; - 10.0.0.20-10.0.0.29 in a pool; - 10.0.0.20, which h1 serves", ""},
 		"a pool is mistyped":      {one + unused + pool("10.1.0.20-10.1.0.29", "*"), "10.0.0.20", "+ 10.1.0.20-10.1.0.29 in a pool; - 10.0.0.20-10.0.0.29 in a pool; - 10.0.0.20, which h1 serves", "both"},
 	} {
-		c := compare(fixture.Config(t, tt.config), keys, []string{"h1"}, strings.Fields(tt.remove))
+		c := compare(fixture.Config(t, tt.config), nil, keys, []string{"h1"}, strings.Fields(tt.remove))
 		assert.Equal(t, tt.lines, strings.Join(c.lines(), "; "), name)
 		var refusals []string
 		for _, o := range c.objections() {
@@ -146,7 +237,7 @@ func TestChanges(t *testing.T) {
 func TestPoolsOfSeveralMembersAreShownOnce(t *testing.T) {
 	const member = `"pools":{"defined":[{"name":"p","addresses":["10.0.0.20-10.0.0.29"]}]}`
 	keys := keysOf(map[string]string{"h1": member, "h2": member})
-	assert.Equal(t, []string{"+ 10.0.0.1", "- 10.0.0.20-10.0.0.29 in a pool"}, compare(fixture.Config(t, "", address), keys, []string{"h1", "h2"}, nil).lines())
+	assert.Equal(t, []string{"+ 10.0.0.1", "- 10.0.0.20-10.0.0.29 in a pool"}, compare(fixture.Config(t, "", address), nil, keys, []string{"h1", "h2"}, nil).lines())
 }
 
 func TestMemberOfAClient(t *testing.T) {
@@ -155,7 +246,7 @@ func TestMemberOfAClient(t *testing.T) {
 		"b":    `"links":[{"addrs":["10.0.0.12/24"]}]`,
 		"c":    `"consul_agent":{"node":"c"}`,
 	})
-	for want, c := range map[string]client{
+	for want, c := range map[string]host{
 		"edge": {name: "c", consulNode: "a.example.com"},
 		"b":    {name: "nomad-b", address: netip.MustParseAddr("10.0.0.12")},
 		"c":    {name: "c"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/nomad/api"
 
+	"github.com/consul-vip/consul-vip/internal/cli/verdict"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 )
 
@@ -32,31 +33,31 @@ func (p plan) objections() (found []objection) {
 	}
 	slices.Sort(evicted)
 	if evicted != nil {
-		found = append(found, objection{
-			fault:  "the agents would evict " + printable.List(slices.Compact(evicted), listed),
-			wayOut: "Make room, or lower -cpu or -memory. To evict it, add -force.",
-		})
+		found = append(found, objectionOf("the agents would evict "+printable.List(slices.Compact(evicted), verdict.Listed),
+			"Make room, or lower -cpu or -memory. To evict it, add -force."))
 	}
 	if m := p.FailedTGAllocs[jobName]; m != nil && m.NodesExhausted > 0 {
 		lacks := strings.Join(slices.Sorted(maps.Keys(m.DimensionExhausted)), " and ")
-		found = append(found, objection{
-			fault:  fmt.Sprintf("%d of the clients would have no agent, for lack of %s", m.CoalescedFailures+1, lacks),
-			wayOut: "Make room, or lower -cpu or -memory. To do without those agents, add -force.",
-		})
+		found = append(found, objectionOf(fmt.Sprintf("%d of the clients would have no agent, for lack of %s", m.CoalescedFailures+1, lacks),
+			"Make room, or lower -cpu or -memory. To do without those agents, add -force."))
 	}
 	return found
 }
 
-// probe returns a job whose plan tells whether a client may run an agent, or with an empty ID whether any may.
+// probe returns a job whose plan tells whether one of some clients may run an agent, or without hosts whether any may.
 //
 // The plan of an update does not tell: it counts an agent that a new constraint or driver rules out as replaced, and each version
 // of Nomad counts the placements differently. Under another name the job has no allocations, and all versions agree.
-func probe(job *api.Job, nodeID string) *api.Job {
+func probe(job *api.Job, hosts []host) *api.Job {
 	other := clone(job)
 	other.ID = new(jobName + "-probe")
 	other.Name = other.ID
-	if nodeID != "" {
-		other.Constraints = append(other.Constraints, api.NewConstraint("${node.unique.id}", "=", nodeID))
+	var ids []string
+	for _, h := range hosts {
+		ids = append(ids, h.id)
+	}
+	if ids != nil {
+		other.Constraints = append(other.Constraints, api.NewConstraint("${node.unique.id}", api.ConstraintSetContainsAny, strings.Join(ids, ",")))
 	}
 	return other
 }

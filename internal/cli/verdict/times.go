@@ -1,7 +1,6 @@
 package verdict
 
 import (
-	"slices"
 	"time"
 
 	"github.com/consul-vip/consul-vip/config"
@@ -22,13 +21,8 @@ func CheckTime(cfg *config.Config) (longest time.Duration) {
 
 // AttachTime returns how long a hook may take to attach an address with bind = false.
 func AttachTime(cfg *config.Config) (longest time.Duration) {
-	if !cfg.AnyUnbound() {
-		return 0
-	}
-	for _, h := range cfg.Hooks {
-		if slices.Contains(h.On, config.HookAcquired) {
-			longest = max(longest, h.Timeout)
-		}
+	for _, h := range cfg.AttachingHooks() {
+		longest = max(longest, h.Timeout)
 	}
 	return longest
 }

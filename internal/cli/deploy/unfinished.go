@@ -1,0 +1,49 @@
+package deploy
+
+import (
+	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+// unfinished is an update that another run has begun, and that can be reverted. That run may have been killed, or still go on.
+type unfinished struct {
+	unready            bool     // an agent of the update is not ready
+	updated, untouched []string // members
+}
+
+// unfinishedOf sorts the agents by whether they run a held copy.
+func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
+	u := new(unfinished)
+	for _, a := range agents {
+		switch node, updated := a.member(keys), v.held(a.alloc.JobVersion); {
+		case updated && (!a.ready() || node == ""):
+			u.unready = true
+		case updated:
+			u.updated = append(u.updated, node)
+		case node != "":
+			u.untouched = append(u.untouched, node)
+		}
+	}
+	return u
+}
+
+// harms reports whether the update may have done harm to what a configuration keeps. The member keys from before that update are
+// gone, so an updated host is compared with the untouched ones. They cannot take the address of a database's primary, which is
+// why a stranded address counts too.
+func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
+	return u.unready || slices.ContainsFunc(keys.Names(), func(name string) bool {
+		lacks := func(node string) bool {
+			_, contends := keys.Members[node].VIPs[name]
+			return !contends || keys.Members[node].IsUnfit(name)
+		}
+		othersCan := len(u.untouched) > 0 && !slices.ContainsFunc(u.untouched, lacks)
+		return stays(cfg, keys, name) && (othersCan && slices.ContainsFunc(u.updated, lacks) || u.strands(keys, name))
+	})
+}
+
+// strands reports whether an address has no fit owner, and an updated host was the last to hold it. u may be nil.
+func (u *unfinished) strands(keys *kv.State, name string) bool {
+	return u != nil && !hasFitOwner(keys, name) && slices.Contains(u.updated, keys.Locks[name].Record.Node)
+}

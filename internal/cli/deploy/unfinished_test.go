@@ -1,0 +1,178 @@
+package deploy
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/consul-vip/consul-vip/internal/lib/clock"
+)
+
+const goesBackFirst = "An earlier update is unfinished, so the job first goes back to version 0."
+
+// abandon begins an update, as a run does that is then killed.
+func abandon(t *testing.T, m *model, text string) {
+	u, _ := m.update(text)
+	before, err := u.survey(t.Context())
+	require.NoError(t, err)
+	_, err = u.begin(t.Context(), before)
+	require.NoError(t, err)
+	time.Sleep(10 * time.Second)
+}
+
+// reverseOrder makes Nomad choose another host next.
+func (m *model) reverseOrder() {
+	m.locked(func() {
+		m.order = slices.Clone(m.order)
+		slices.Reverse(m.order)
+	})
+}
+
+// mostUnfit returns a function that tells how many hosts have been without a fit agent at one time since this call.
+func mostUnfit(t *testing.T, m *model) func() int {
+	most := 0
+	go func() {
+		for clock.Sleep(t.Context(), 100*time.Millisecond) {
+			m.locked(func() {
+				most = max(most, len(slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return m.isFit(m.agentOn(h)) })))
+			})
+		}
+	}()
+	return func() (n int) {
+		m.locked(func() { n = most })
+		return n
+	}
+}
+
+func TestGoodUnfinishedUpdateIsResumed(t *testing.T) {
+	for _, primary := range []string{"", "h1", "h3"} {
+		t.Run("primary "+primary, func(t *testing.T) {
+			inEachRelease(t, func(t *testing.T, m *model) {
+				m.makePrimary(primary)
+				abandon(t, m, "better")
+				u, out := m.update("better")
+				require.NoError(t, u.Run(t.Context()))
+				assert.NotContains(t, out.String(), "unfinished")
+				assert.Equal(t, everywhere("better"), m.running())
+				m.locked(func() { assert.EqualValues(t, 2*len(hosts), m.placed, "allocations in all") })
+			})
+		})
+	}
+}
+
+func TestOtherUnfinishedUpdateIsTakenBack(t *testing.T) {
+	for _, first := range []string{"other", unfit, unready} {
+		t.Run(first, func(t *testing.T) {
+			inEachRelease(t, func(t *testing.T, m *model) {
+				abandon(t, m, first)
+				u, out := m.update("better")
+				require.NoError(t, u.Run(t.Context()))
+				assert.Contains(t, out.String(), goesBackFirst+"\nh1 is back\n")
+				assert.Equal(t, everywhere("better"), m.running())
+			})
+		})
+	}
+}
+
+func TestReplicaThatIsTakenBackDelaysOnlyOneVerdict(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		m.makePrimary("h3")
+		abandon(t, m, "other")
+		u, _ := m.update("better")
+		took, err := timed(t, u)
+		require.NoError(t, err)
+		assert.Less(t, took, 2*limitsFor(u.Config).verdict)
+	})
+}
+
+func TestForceTakesNothingBack(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		abandon(t, m, unfit)
+		u, out := m.update("better")
+		u.Force = true
+		require.NoError(t, u.Run(t.Context()))
+		assert.NotContains(t, out.String(), "back")
+	})
+}
+
+func TestAbandonedUpdateGetsNoCreditForItsHarm(t *testing.T) {
+	for _, primary := range []string{"", "h1"} {
+		t.Run("primary "+primary, func(t *testing.T) {
+			inEachRelease(t, func(t *testing.T, m *model) {
+				m.makePrimary(primary)
+				abandon(t, m, unfit)
+				u, _ := m.update(unfit)
+				require.ErrorContains(t, u.Run(t.Context()), "the job is reverted, because h1 can no longer serve")
+				assert.Equal(t, everywhere("good"), m.running())
+				assert.Equal(t, []string{"h1"}, m.reached(unfit))
+			})
+		})
+	}
+}
+
+// The second run comes during the first one's trial, or during its revert, when the check of the restored host still rises. Nomad
+// then chooses the same host or another one.
+func TestTwoRunsWithOneMistakeBreakOneHostAtATime(t *testing.T) {
+	const good, bad = "good " + slow, unfit + " " + slow
+	for name, r := range releases {
+		for _, apart := range []time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 45 * time.Second} {
+			for _, another := range []bool{false, true} {
+				synctest.Test(t, func(t *testing.T) {
+					m := newModelOf(t, r, good)
+					most := mostUnfit(t, m)
+					var first sync.WaitGroup
+					first.Go(func() {
+						u, _ := m.update(bad)
+						assert.Error(t, u.Run(t.Context()))
+					})
+					time.Sleep(apart)
+					if another {
+						m.reverseOrder()
+					}
+					u, out := m.update(bad)
+					assert.Error(t, u.Run(t.Context()))
+					first.Wait()
+					assert.Equal(t, 1, most(), "unfit hosts with Nomad %s, %v apart:\n%s", name, apart, out)
+					assert.Equal(t, everywhere(good), m.running())
+				})
+			}
+		}
+	}
+}
+
+// From 1.11 on Nomad finishes such an update, and marks it as stable.
+func TestBadUpdateThatHasRunOnIsNoFallback(t *testing.T) {
+	for _, next := range []string{unfit, unready} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newModel(t, releases["from 2.0.7"])
+			abandon(t, m, unfit)
+			time.Sleep(3 * time.Minute)
+			require.Equal(t, everywhere(unfit), m.running())
+			u, _ := m.update(next)
+			require.ErrorContains(t, u.Run(t.Context()), "the job is reverted")
+			assert.Equal(t, everywhere("good"), m.running())
+		})
+	}
+}
+
+// An older version might lack its addresses.
+func TestGoodUpdateThatHasRunOnIsKept(t *testing.T) {
+	for _, next := range []string{"better", unfit} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newModel(t, releases["from 2.0.7"])
+			abandon(t, m, "better")
+			time.Sleep(3 * time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			u, _ := m.update(next)
+			require.Error(t, u.Run(ctx))
+			assert.Equal(t, everywhere("better"), m.running())
+		})
+	}
+}
