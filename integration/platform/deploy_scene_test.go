@@ -96,8 +96,17 @@ func (d *deployment) command(config string, flags ...string) string {
 
 var exitLine = regexp.MustCompile(`(?s)^(.*)exit code (\d+)\n$`)
 
-// ends runs commands as the operator, requires an exit code of the last one, and returns all that they have printed.
+// waitingLine comes whenever something takes long, and so at any place on a busy machine.
+var waitingLine = regexp.MustCompile(`(?m)^Waiting for .*\n`)
+
+// ends runs commands as the operator, requires an exit code of the last one, and returns what they have printed, without the lines
+// about waiting.
 func (d *deployment) ends(code int, commands string) string {
+	d.T.Helper()
+	return waitingLine.ReplaceAllString(d.endsAfterWaiting(code, commands), "")
+}
+
+func (d *deployment) endsAfterWaiting(code int, commands string) string {
 	d.T.Helper()
 	began := time.Now()
 	found := exitLine.FindStringSubmatch(d.does(d.first, d.operator+"exec 2>&1; set +e\n"+commands+"\necho exit code $?"))
@@ -129,7 +138,7 @@ func (d *deployment) refuses(reason, config string, flags ...string) {
 func (d *deployment) stops(reason, config string, flags ...string) (output string) {
 	d.T.Helper()
 	d.visited(func() {
-		d.Len(d.replaces(func() { output = d.fails(config, flags...) }), 1, "the hosts that the update has reached")
+		d.Len(d.replaces(func() { output = d.endsAfterWaiting(1, d.command(config, flags...)) }), 1, "the hosts that the update has reached")
 	})
 	d.Regexp(`h\d is back\nconsul-vip: the job is reverted, because h\d `+reason, output)
 	d.succeedsAsAdmin("consul-vip status")

@@ -24,7 +24,7 @@ const refusedPort = `can no longer serve 10\.77\.0\.10\d: check web: .*connectio
 func TestDeploy(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t, "default", goodSite)
-	d.Regexp(`^\+ 10.77.0.100\n\+ 10.77.0.101\n\+ 10.77.0.102\nNothing has changed`, d.passes(goodSite, "-dry-run"))
+	d.Regexp(`^\+ 10.77.0.100\n\+ 10.77.0.101\n\+ 10.77.0.102\n\+ agent on h1, h2, h3\n(?s).*Nothing has changed`, d.passes(goodSite, "-dry-run"))
 	d.Empty(d.version(), "the job after a dry run")
 	d.Regexp(allPass+`h\d serves 10.77.0.10`, d.passes(goodSite))
 
@@ -32,7 +32,7 @@ func TestDeploy(t *testing.T) {
 	d.story("a good update", func() {
 		config = d.changed(goodSite)
 		d.visited(func() {
-			d.Regexp(`^No address comes or goes.\n`+allPass+"h1 serves 10.77.0.100\nh2 serves 10.77.0.101\nh3 serves 10.77.0.102\n$", d.passes(config))
+			d.Regexp(`^No address comes or goes.\n~ file vip.hcl: \+1 -0 lines\n`+allPass+"h1 serves 10.77.0.100\nh2 serves 10.77.0.101\nh3 serves 10.77.0.102\n$", d.passes(config))
 		})
 		d.does(d.first, "consul-vip job "+d.options+" vip.hcl | nomad job plan -") // which fails if that job would replace an agent
 	})
@@ -43,7 +43,7 @@ func TestDeploy(t *testing.T) {
 	})
 	d.story("a wrong port", func() {
 		d.NoError(compareOutput(shownByGuide(d.T.T), strings.NewReplacer("10.77.0.101", "10.77.0.100", "10.77.0.102", "10.77.0.100").Replace(
-			d.stops(refusedPort, wrongPort))))
+			d.stops(refusedPort, strings.Replace(config, "8080", "8081", 1)))))
 	})
 	d.story("a mistyped address", func() {
 		mistyped := strings.Replace(goodSite, "10.77.0.102", "10.78.0.102", 1)
@@ -53,7 +53,7 @@ func TestDeploy(t *testing.T) {
 	})
 	d.story("-remove", func() {
 		d.visitedAt(siteAddresses[:2], func() {
-			d.Regexp(`^- 10.77.0.102, which h\d serves\n`+allPass, d.passes(siteWith(`require = ["web"]`, siteAddresses[:2]...), "-remove=10.77.0.102"))
+			d.Regexp(`^- 10.77.0.102, which h\d serves\n~ file .*\n`+allPass, d.passes(siteWith(`require = ["web"]`, siteAddresses[:2]...), "-remove=10.77.0.102"))
 		})
 		d.NotContains(d.does(d.first, asManager+"consul-vip status; consul kv get -keys consul-vip/"), "10.77.0.102")
 	})
@@ -88,6 +88,10 @@ func TestDeployStopsHarm(t *testing.T) {
 			write(b, "/etc/wrong.token", unknownToken)
 		}
 		d.stops(`is not ready: .*ACL not found`, strings.Replace(goodSite, tokenFile, "/etc/wrong.token", 1))
+	})
+	d.story("a hook whose program is on no client", func() {
+		d.stops(`cannot run the hook "start-database": .*/opt/site/promote.sh`,
+			goodSite+"hook \"start-database\" {\non = [\"acquired\"]\ncommand = [\"/opt/site/promote.sh\", \"main\"]\n}\n")
 	})
 	d.story("a file that the clients lack", func() {
 		d.stops(`has an agent that exits: .*/etc/none.pem`, goodSite, "-env=CONSUL_CACERT=/etc/none.pem")
@@ -193,7 +197,10 @@ func TestDeployIsInterrupted(t *testing.T) {
 		})
 	}
 
-	const killed = 137
+	const (
+		killed    = 137
+		takenBack = `An earlier update is unfinished.*\nh\d is back\n`
+	)
 	abandons := func(config string) {
 		d.T.Helper()
 		registered := fmt.Sprintf(`[ "$(nomad job inspect -t '{{.Version}}' consul-vip)" != %q ]`, strings.TrimSpace(d.version()))
@@ -212,7 +219,7 @@ func TestDeployIsInterrupted(t *testing.T) {
 	d.story("SIGKILL, and the same bad file", func() {
 		d.visited(func() {
 			abandons(wrongPort)
-			d.Len(d.replaces(func() { d.Regexp(refusedPort, d.fails(wrongPort)) }), 1, "the hosts that the second run has reached")
+			d.Regexp(takenBack+`Reverting .*`+refusedPort, d.fails(wrongPort))
 		})
 	})
 	wrongToken := strings.Replace(goodSite, tokenFile, "/etc/none.token", 1)
@@ -228,7 +235,7 @@ func TestDeployIsInterrupted(t *testing.T) {
 	d.story("SIGKILL, and the corrected file", func() {
 		d.visited(func() {
 			abandons(wrongToken)
-			d.Regexp(allPass, d.passes(d.changed(goodSite)))
+			d.Regexp(takenBack+allPass, d.passes(d.changed(goodSite)))
 		})
 	})
 }
@@ -249,9 +256,12 @@ func TestDeployForTheFirstTime(t *testing.T) {
 	d.Equal(namespace, d.does(d.first, `nomad job inspect -namespace='*' -t '{{.Namespace}}' consul-vip | tr -d '\n'`))
 
 	d.story("an added address that no host can take", func() {
+		const ownerless = allPass + `h\d serves 10.77.0.100\n.*the job is updated, but 10.78.0.100 has no fit owner`
+		mistyped := site + `vip "10.78.0.100" {}`
 		d.visitedAt(siteAddresses[:1], func() {
-			d.Regexp(allPass+`h\d serves 10.77.0.100\n.*the job is updated, but 10.78.0.100 has no fit owner`, d.fails(site+`vip "10.78.0.100" {}`))
-			d.Regexp(`^- 10.78.0.100\n`+allPass, d.passes(site))
+			d.Regexp(ownerless, d.fails(mistyped))
+			d.Regexp("The job is unchanged.\n"+ownerless, d.fails(mistyped))
+			d.Regexp(`^- 10.78.0.100\n~ file .*\n`+allPass, d.passes(site))
 		})
 	})
 	d.story("a job with a second group", func() {
@@ -299,9 +309,9 @@ func TestDeployBesideTrouble(t *testing.T) {
 	d.story("a narrower constraint", func() {
 		const narrower = "'-constraint=node.unique.name!=h1'"
 		d.refuses(`h1 would lose its agent.*add -force`, site, narrower)
-		d.passesUnnoticed(`Warning: h1 would lose its agent(?s).*h[23] serves`, site, narrower, "-force")
+		d.passesUnnoticed(`- agent on h1\n(?s).*Warning: h1 would lose its agent.*h[23] serves`, site, narrower, "-force")
 		d.Await(d.prints(h1, "! pgrep -f '^/opt/consul-vip agent'", ""))
-		d.passesUnnoticed(`h1 has passed`, site)
+		d.passesUnnoticed(`\+ agent on h1\n(?s).*h1 has passed`, site, "'-drop=node.unique.name!=h1'")
 	})
 	d.story("an ineligible client, and a drained one", func() {
 		d.does(h2, "nomad node eligibility -self -disable")
@@ -355,8 +365,8 @@ group "front" {
 		d.visitedAt(siteAddresses, func() { d.Regexp(allPass+`(?s).*10.77.0.103`, d.passes(d.changed(site))) })
 	})
 	d.story("a served address would leave the pool", func() {
-		d.refuses(`lacks 10.77.0.102,`, strings.Replace(site, "10.77.0.102-", "10.77.0.103-", 1))
-		d.refuses(`lacks 10.77.0.102,`, strings.Replace(site, `"shop"`, `"shpo"`, 1))
+		d.refuses(`lacks 10.77.0.102\.`, strings.Replace(site, "10.77.0.102-", "10.77.0.103-", 1))
+		d.refuses(`lacks 10.77.0.102\.`, strings.Replace(site, `"shop"`, `"shpo"`, 1))
 	})
 	d.story("a pool that requires a wrong port", func() {
 		bad := strings.Replace(site, "  services", "  require = [\"wrong\"]\n  services", 1) + `check "wrong" { http = "http://127.0.0.1:8081/" }`

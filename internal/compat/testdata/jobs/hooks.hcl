@@ -1,0 +1,7 @@
+hook "log" {
+  on = ["acquired"]
+  command = ["/bin/sh", "-c", <<END
+logger "{{ $CONSUL_VIP_ADDRESS }}"
+END
+  ]
+}
