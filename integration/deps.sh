@@ -59,6 +59,7 @@ test)
 	need rpm command -v rpm                          # so does this one
 	need docker.io command -v dockerd                # it runs the image on the hosts
 	need docker-compose command -v docker-compose    # so does this one
+	need ansible-core command -v ansible-playbook    # it runs examples/reload.yml
 	need gcc command -v gcc                          # the race detector needs it
 	need libc6-dev test -e /usr/include/stdlib.h     # the race detector needs it
 	# A database behind the address. Patroni elects its primary in Consul.

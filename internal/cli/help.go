@@ -24,7 +24,7 @@ var commandGroups = []struct {
 }{
 	{"Set up", []string{"validate", "policy", "doctor", "deploy", "job", "agent", "import"}},
 	{"Look", []string{"status", "history", "members", "pools", "probe"}},
-	{"Operate", []string{"drain", "undrain", "move", "unpin", "release"}},
+	{"Operate", []string{"reload", "drain", "undrain", "move", "unpin", "release"}},
 	{"Other", []string{"announce", "stop", "version"}},
 }
 

@@ -68,9 +68,9 @@ fd77::1    -          -                  -        nobody answers
 }
 
 func TestProbeVerdict(t *testing.T) {
-	require.NoError(t, verdict(nil))
+	require.NoError(t, probeFailure(nil))
 	all := results()
-	require.Equal(t, exitConflict, exitCode(verdict(all)))
-	require.Equal(t, exitFailure, exitCode(verdict(all[1:])))
-	require.True(t, errors.Is(verdict(all), errSeveral))
+	require.Equal(t, exitConflict, exitCode(probeFailure(all)))
+	require.Equal(t, exitFailure, exitCode(probeFailure(all[1:])))
+	require.True(t, errors.Is(probeFailure(all), errSeveral))
 }

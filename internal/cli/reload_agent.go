@@ -1,0 +1,102 @@
+//go:build linux
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent"
+	"github.com/consul-vip/consul-vip/internal/cli/verdict"
+	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/internal/operator"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+)
+
+// forgetTime is how long the agent tries to delete the locks of removed addresses. It ends before the command stops waiting, so
+// that the command learns the cause.
+const forgetTime = answerTime / 2
+
+const underNomad = `Nomad runs this agent, and its files come from the job. To change them, run "consul-vip deploy"`
+
+// reloadService is the agent's end of the command reload. The agent reads and compares the files itself, because only it has its
+// environment, its sandbox and its token.
+type reloadService struct {
+	*agent.Reloader
+	load     func() (*config.Config, error)
+	operator *operator.Operator
+}
+
+// Reload implements [status.Reloader].
+func (s reloadService) Reload(ctx context.Context, r status.ReloadRequest) (result status.ReloadResult, err error) {
+	if r.Guarded && os.Getenv("NOMAD_ALLOC_ID") != "" {
+		return status.ReloadResult{Refused: underNomad}, nil
+	}
+	var cfg *config.Config
+	load := func() (_ *config.Config, err error) {
+		cfg, err = s.load()
+		return cfg, err
+	}
+	var review agent.Review
+	if r.Guarded {
+		review = func(c agent.Change) (objection error) {
+			result, objection = reviewChange(cfg, c, r.Remove)
+			return objection
+		}
+	}
+	refused, err := s.Reloader.Reload(ctx, load, review)
+	result.Refused = printable.Error(refused)
+	if o, ok := errors.AsType[objection](refused); ok {
+		result.Refused += ". " + o.WayOut
+	}
+	result.Outdated = errors.Is(refused, errInvalid) && replaced(os.Args[0])
+	return result, err
+}
+
+// objection is a refusal as the agent logs and shows it: without the way out, which concerns only the command that has asked.
+type objection verdict.Refusal
+
+func (o objection) Error() string { return o.Fault }
+
+// reviewChange describes a change to the configuration cfg, and returns an [objection] if it does not go with the addresses that
+// -remove names.
+func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.ReloadResult, error) {
+	result := status.ReloadResult{Restart: c.Restart, Decides: *status.Left(verdict.CheckTime(cfg) + verdict.AttachTime(cfg))}
+	for _, addr := range c.Added {
+		result.Added = append(result.Added, addr.String())
+	}
+	var removed []verdict.Removal
+	for _, addr := range c.Removed {
+		r := verdict.Removal{Address: addr.String(), Allowed: slices.Contains(remove, addr.String())}
+		if c.Keys != nil {
+			r = verdict.NewRemoval(c.Keys, r.Address, r.Allowed)
+		}
+		removed = append(removed, r)
+	}
+	if len(c.Added)+len(removed) > 0 {
+		result.Changes = verdict.Lines(result.Added, removed)
+	}
+	if refusal, found := verdict.Unasked(removed); found {
+		return result, objection(refusal)
+	}
+	for _, name := range remove {
+		if addr, _ := netip.ParseAddr(name); cfg.HasVIP(addr) {
+			return result, objection(verdict.StillConfigured(name))
+		}
+	}
+	return result, nil
+}
+
+// Forget implements [status.Reloader].
+func (s reloadService) Forget(ctx context.Context, vips []string) error {
+	if len(vips) == 0 {
+		return nil
+	}
+	ctx, cancel := withTimeout(ctx, forgetTime)
+	defer cancel()
+	return s.operator.Forget(ctx, s.Node(), vips)
+}

@@ -1,0 +1,83 @@
+//go:build linux
+
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/consul-vip/consul-vip/internal/cli/verdict"
+	"github.com/consul-vip/consul-vip/internal/report/status"
+	"github.com/consul-vip/consul-vip/lease/kv"
+)
+
+// reloadVerdict is one look at a host after a reload.
+type reloadVerdict struct {
+	faults []error // what is worse than before, each as a sentence
+	final  bool    // a later look would find the same
+}
+
+// judgeReload compares a host with itself before a reload that has added some addresses.
+//
+// A fault may pass, as while the agent opens another interface. Only these are final at once, so that the file can be restored
+// while the address may be down: a check that has failed, a hook without its program, and a stranger that answers.
+func judgeReload(before, now status.Standing, added []string) reloadVerdict {
+	var faults []error
+	var proven, waits bool
+	stays := addressesOf(now.Member)
+	for _, l := range verdict.Losses(before.Member, now.Member) {
+		if stays[l.Address] { // or else -remove has allowed the loss, or the address's service has left
+			faults = append(faults, fmt.Errorf("this host %w", l))
+			proven = proven || now.Member.Meanings[l.Why].Kind == kv.NotPassing
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(now.Member.BrokenHooks)) {
+		if why := now.Member.BrokenHooks[name]; why != before.Member.BrokenHooks[name] {
+			faults = append(faults, fmt.Errorf("the hook %q cannot run: %s", name, why))
+			proven = true
+		}
+	}
+	for _, name := range added {
+		a, awaited := now.Awaited[name]
+		waits = waits || awaited
+		if a.Stranger != "" {
+			faults = append(faults, fmt.Errorf("a machine that is no member has %s, with the MAC %s", name, a.Stranger))
+			proven = proven || a.Blocks
+		}
+	}
+	decided := true
+	for _, name := range now.Undecided {
+		if !slices.Contains(before.Undecided, name) { // an owner seems fit until then
+			faults = append(faults, fmt.Errorf("check %s has no result", name))
+			decided = false
+		}
+	}
+	return reloadVerdict{faults, decided && (proven || faults == nil && !waits && !now.Ending)}
+}
+
+// addressesOf returns the addresses that a member holds or asks for.
+func addressesOf(m kv.Member) map[string]bool {
+	names := map[string]bool{}
+	for name := range m.VIPs {
+		names[name] = true
+	}
+	for name := range m.Reasons().Ineligible {
+		names[name] = true
+	}
+	return names
+}
+
+// newlyGranted returns the addresses that a member wants for services now, and did not want before, except those in told.
+func newlyGranted(before, now kv.Member, told []string) (granted []string) {
+	known := addressesOf(before)
+	for _, name := range told {
+		known[name] = true
+	}
+	for _, names := range now.Services {
+		granted = append(granted, names...)
+	}
+	granted = slices.DeleteFunc(granted, func(name string) bool { return known[name] })
+	slices.Sort(granted)
+	return granted
+}
