@@ -121,7 +121,7 @@ func TestReloadCommandWithAPool(t *testing.T) {
 	s := reloading{scene.NewOf(t, scene.EveryAddress, scene.Addr(10, 77, 7, 51), asked)}
 	h1 := s.Servers[0]
 	s.start(h1, scene.Block(s.VIP))
-	s.Services.Register(h1, s.Name+"-shop", "passing", scene.AddressTag(asked))
+	s.Services.Register(h1, "shop", "passing", scene.AddressTag(asked))
 	pool := fmt.Sprintf("pool \"lan\" {\naddresses = [%q]\nservices = [%q]\n}\n", asked, s.Name+"-shop")
 	s.Contains(s.reload(h1, scene.Block(s.VIP)+pool, 0), "+ "+asked.String())
 	s.Await(s.Addresses.AllOn(h1, asked))
