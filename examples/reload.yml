@@ -1,8 +1,8 @@
 # An Ansible playbook that brings vip.hcl, from beside this file, to one host after the other.
 # At the first host that fails, it restores the previous file and stops.
 #
-#   ansible-playbook -i h1,h2,h3 --become reload.yml
-#   ansible-playbook -i h1,h2,h3 --become reload.yml -e flags=-remove=10.77.0.101
+#   ansible-playbook -i h1,h2,h3 --user=root reload.yml
+#   ansible-playbook -i h1,h2,h3 --user=root reload.yml -e flags=-remove=10.77.0.101
 - name: Update the configuration of consul-vip
   hosts: all
   gather_facts: false

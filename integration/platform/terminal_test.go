@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"regexp"
+	"slices"
 
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
@@ -55,11 +56,18 @@ func (r *recipe) allowsSSH() (end func()) {
 	}
 }
 
+// longestArgument is well below Linux's limit of 128 KiB for one argument, which a module of Ansible exceeds.
+const longestArgument = 64 << 10
+
 // sshd runs the commands of [ssh] on a host, without the operator's variables.
 func (r *recipe) sshd(h *lab.Host) http.HandlerFunc {
 	return func(w http.ResponseWriter, request *http.Request) {
-		out, err := r.systemOf(h).Run(request.Context(), "env", "-i", "-C", "/root", "PATH=/usr/sbin:/usr/bin",
-			"sh", "-c", `printf %s "$1" | sh -c "$2"`, "sh", request.FormValue("input"), request.FormValue("command"))
+		args := []string{"env", "-i", "-C", "/root", "PATH=/usr/sbin:/usr/bin",
+			"sh", "-c", `command=$1; shift; printf %s "$@" | sh -c "$command"`, "sh", request.FormValue("command")}
+		for part := range slices.Chunk([]byte(request.FormValue("input")), longestArgument) {
+			args = append(args, string(part))
+		}
+		out, err := r.systemOf(h).Run(request.Context(), args...)
 		if err != nil {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
