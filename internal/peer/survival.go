@@ -19,7 +19,7 @@ func Survival(s *kv.State, vip string, quorum *kv.Quorum) kv.Survival {
 	if byMembers.Verdict == kv.WouldBeDown || quorum == nil {
 		return byMembers
 	}
-	byConsul := quorumWithout(quorum, s.Members[owner].Agent.Host())
+	byConsul := quorumWithout(s, owner, quorum)
 	if byConsul.Verdict != kv.Survives {
 		byConsul = withoutQuorum(s, vip, heirs, byConsul)
 	}
@@ -94,11 +94,21 @@ func succession(s *kv.State, vip, owner string) (_ kv.Survival, heirs []string) 
 	return down(kv.NoFitStandby, printable.List(obstacles, printable.Few)), nil
 }
 
-// quorumWithout judges whether Consul would keep its quorum without a host.
-func quorumWithout(q *kv.Quorum, host netip.Addr) kv.Survival {
-	switch {
+// quorumWithout judges whether Consul would keep its quorum without an owner's host. It knows that host by the address of
+// its Consul agent.
+func quorumWithout(s *kv.State, owner string, q *kv.Quorum) kv.Survival {
+	agent := s.Members[owner].Agent
+	users := 0
+	for node := range s.Members {
+		if s.Members[node].Agent == agent {
+			users++
+		}
+	}
+	switch host := agent.Host(); {
 	case !host.IsValid():
 		return unknown("the owner has not published the address of its Consul agent")
+	case users > 1:
+		return unknown("the owner shares its Consul agent, which may run on another host")
 	case q.Servers != nil && !slices.Contains(q.Servers, host):
 		return survives
 	case q.Unknown != "":

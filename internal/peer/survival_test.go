@@ -199,6 +199,10 @@ func TestSurvival(t *testing.T) {
 		"no permission":               {v4, []change{denied}, unknown("the quorum is unknown: denied")},
 		"no permission, no standby":   {v4, []change{denied, gone(2, 3)}, down(kv.NoStandby, "no other member has it")},
 		"the servers are unknown":     {v4, []change{func(c *cluster) { c.quorum = &kv.Quorum{Unknown: "500"} }}, unknown("the quorum is unknown: 500")},
+		"a shared Consul agent": {
+			v4, []change{serverOff, func(c *cluster) { c.members[2].Agent = c.members[1].Agent }},
+			unknown("the owner shares its Consul agent, which may run on another host"),
+		},
 		"the owner's agent is unknown": {
 			v4, []change{func(c *cluster) { c.members[1].Agent = kv.ConsulAgent{} }}, unknown("the owner has not published the address of its Consul agent"),
 		},
