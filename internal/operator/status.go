@@ -86,9 +86,10 @@ func (o *Operator) statuses(ctx context.Context, s *kv.State) []Status {
 // Statuses returns what s shows of every lock that exists or has a contender, ordered by
 // address. It asks nobody, so of a foreign lock only the session is known.
 func Statuses(s *kv.State) []Status {
-	statuses := []Status{}
-	for _, name := range s.Names() {
-		statuses = append(statuses, status(s, name))
+	names := s.Names()
+	statuses := make([]Status, len(names))
+	for i, name := range names {
+		statuses[i] = status(s, name)
 	}
 	noteStrays(statuses, s.Strays())
 	return statuses
