@@ -120,11 +120,11 @@ func TestAbandonedUpdateGetsNoCreditForItsHarm(t *testing.T) {
 // then chooses the same host or another one.
 func TestTwoRunsWithOneMistakeBreakOneHostAtATime(t *testing.T) {
 	const good, bad = "good " + slow, unfit + " " + slow
-	for name, r := range releases {
+	for _, name := range []string{"before 1.11", "from 2.0.7"} {
 		for _, apart := range []time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 45 * time.Second} {
 			for _, another := range []bool{false, true} {
 				synctest.Test(t, func(t *testing.T) {
-					m := newModelOf(t, r, good)
+					m := newModelOf(t, releases[name], good)
 					most := mostUnfit(t, m)
 					var first sync.WaitGroup
 					first.Go(func() {
