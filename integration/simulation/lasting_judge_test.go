@@ -55,7 +55,7 @@ func (a aftermath) broken() string {
 		return promisedTurns
 	case unattachable && (len(working) > 1 || !a.restless):
 		return ""
-	case a.restless, a.changes > 2*3*len(a.owners): // a move is an unbind and a bind
+	case a.restless, a.changes > 2*(3+a.requestedMoves())*len(a.owners): // a move is an unbind and a bind
 		return promisedRest
 	case slices.ContainsFunc(a.owners, func(o []role) bool { return len(o) > 1 }):
 		return promisedOne
@@ -69,6 +69,14 @@ func (a aftermath) broken() string {
 		return promisedLock
 	}
 	return ""
+}
+
+// requestedMoves counts the move by which an operator lets a broken hook run. It comes before the hook's failure, so it is no result of that fault.
+func (a aftermath) requestedMoves() int {
+	if n := len(a.story); n > 0 && (a.story[n-1].what == brokenHook || a.story[n-1].what == deadProvider) {
+		return 1
+	}
+	return 0
 }
 
 func (a aftermath) hookWorks(h role) bool {
