@@ -10,6 +10,8 @@
   vars:
     file: /etc/consul-vip/vip.hcl
     flags: ""
+    # A file with secrets stays closed. A new one is open, because the agent is not root.
+    mode: "{{ previous.stat.mode | default('0644') }}"
   tasks:
     - name: Look for a previous file
       ansible.builtin.stat:
@@ -20,7 +22,7 @@
       ansible.builtin.copy:
         src: vip.hcl
         dest: "{{ file }}"
-        mode: "0644" # the agent is not root
+        mode: "{{ mode }}"
         backup: true # the agent ignores the copy, whose name ends with ~
       register: copied
 
@@ -38,7 +40,7 @@
             src: "{{ copied.backup_file }}"
             remote_src: true
             dest: "{{ file }}"
-            mode: "0644"
+            mode: "{{ mode }}"
           when: copied.backup_file is defined
 
         - name: Delete the file, if it is new

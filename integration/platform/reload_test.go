@@ -136,6 +136,7 @@ func TestPlaybook(t *testing.T) {
 	for _, b := range r.systems {
 		r.serveHTTP(b.Host, ":80", func(http.ResponseWriter, *http.Request) {})
 		write(b, "/etc/consul-vip/vip.hcl", good)
+		b.Does("chmod", "604", "/etc/consul-vip/vip.hcl")
 		b.Does("systemctl", "start", scene.Unit)
 		r.Await(r.Store.MemberWith(b.Host, r.VIP, 100))
 		r.Await(r.OwnedBy(r.Servers[0]))
@@ -151,6 +152,7 @@ func TestPlaybook(t *testing.T) {
 	everyHostHas := func(hcl string) {
 		for _, b := range r.systems {
 			r.Equal(hcl, b.Does("cat", "/etc/consul-vip/vip.hcl"), "the file on %s", b.Host.Name)
+			r.Equal("604\n", b.Does("stat", "--format=%a", "/etc/consul-vip/vip.hcl"), "its mode")
 			r.Await(r.Store.MemberWith(b.Host, r.VIP, 100))
 		}
 		r.Await(r.prints(first, "consul-vip status", "held"))
