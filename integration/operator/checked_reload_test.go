@@ -86,7 +86,7 @@ func TestReloadCommandJudgesTheHost(t *testing.T) {
 
 	script := filepath.Join(h1.Dir, s.Name+"-notify")
 	hook := fmt.Sprintf("hook \"mail\" {\non = [\"lost\"]\ncommand = [%q]\n}\n", script)
-	s.Contains(s.reload(h1, good+hook, 1), `the hook "mail" cannot run: `+script+" does not exist")
+	s.Contains(s.reload(h1, good+hook, 1), `this host cannot run the hook "mail": `+script+" does not exist")
 	s.Await(s.CLI.NoteSays(h1, `h1 cannot run a hook: "mail"`))
 	s.CLI.Succeed(h1, "status")
 	s.NoError(os.WriteFile(script, []byte("#!/bin/sh\n"), 0o755))

@@ -150,7 +150,7 @@ func (c *console) reloadAndJudge(ctx context.Context, f *reloadFlags) error {
 	case err != nil:
 		return fmt.Errorf("the agent has reloaded, but no longer answers: %w\n%s", err, notRestored)
 	case faults == nil:
-		fmt.Fprintln(c.stdout, "Reloaded. This host is as able as before to take each address that stays.")
+		fmt.Fprintln(c.stdout, "Reloaded. This host can still take its addresses.")
 	case f.force:
 		fmt.Fprintf(c.stderr, "Warning: %s\n", listFaults(faults))
 		fmt.Fprintln(c.stdout, "Reloaded.")

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/verdict"
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -25,7 +26,7 @@ func newHooks(old, now []config.Hook) (names []string) {
 func cannotRun(m kv.Member, hooks []string) error {
 	for _, name := range hooks {
 		if why, broken := m.BrokenHooks[name]; broken {
-			return fmt.Errorf("cannot run the hook %q: %s", name, why)
+			return verdict.BrokenHook{Name: name, Why: why}
 		}
 	}
 	return nil

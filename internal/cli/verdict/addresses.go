@@ -81,3 +81,8 @@ func Unasked(removed []Removal) (_ Refusal, found bool) {
 		WayOut: "If that is no mistake, add " + strings.Join(flags, " "),
 	}, addresses != nil
 }
+
+// StillConfigured is the refusal of a -remove whose address the new configuration has.
+func StillConfigured(address string) Refusal {
+	return Refusal{Fault: "-remove names " + address + ", but the new configuration still has it", WayOut: "Delete it there, or leave out -remove."}
+}

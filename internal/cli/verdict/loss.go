@@ -18,6 +18,13 @@ type Loss struct {
 
 func (l Loss) Error() string { return fmt.Sprintf("can no longer serve %s: %s", l.Address, l.Why) }
 
+// BrokenHook is a hook whose program cannot run on a host. Its text is the end of a sentence about the host.
+type BrokenHook struct {
+	Name, Why string
+}
+
+func (h BrokenHook) Error() string { return fmt.Sprintf("cannot run the hook %q: %s", h.Name, h.Why) }
+
 // Losses compares two member keys of one host. It returns the addresses that the host could take before, and now cannot take, takes
 // only if nobody else can, or fails to serve. That includes an address that the new configuration lacks.
 func Losses(before, now kv.Member) (lost []Loss) {
