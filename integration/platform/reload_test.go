@@ -149,6 +149,7 @@ func TestPlaybook(t *testing.T) {
 		write(first, "vip.hcl", hcl)
 		return r.shell(first, strings.TrimSpace(commands)+more+" 2>&1")
 	}
+	r.does(first, "consul-vip move "+r.VIP.String()+" -to=h3")
 	everyHostHas := func(hcl string) {
 		for _, b := range r.systems {
 			r.Equal(hcl, b.Does("cat", "/etc/consul-vip/vip.hcl"), "the file on %s", b.Host.Name)
@@ -162,17 +163,16 @@ func TestPlaybook(t *testing.T) {
 	t.Cleanup(visitors.leaves)
 	r.Await(visitors.gets(""))
 	const wrongPort = "this host can no longer serve 10.77.0.100: check web"
-	for _, tt := range []struct{ hcl, complaint string }{
-		{strings.Replace(good, r.VIP.String(), mistyped.String(), 1), "the new configuration lacks 10.77.0.100"},
-		{site(81), wrongPort},
-		{site(81) + scene.Block(added), wrongPort},
-	} {
-		out, err := play(tt.hcl, "")
+	stopsAtFirstHost := func(hcl, complaint string) {
+		out, err := play(hcl, "")
 		r.Error(err, out)
-		r.Regexp(`TASK \[Stop\].*\nfatal: \[h1\].*`+tt.complaint, out)
+		r.Regexp(`TASK \[Stop\].*\nfatal: \[h1\].*`+complaint, out)
 		r.NotContains(out, "h2", "the play has reached the second host")
 		everyHostHas(good)
 	}
+	stopsAtFirstHost(strings.Replace(good, r.VIP.String(), mistyped.String(), 1), "the new configuration lacks 10.77.0.100")
+	stopsAtFirstHost(site(81), wrongPort)
+	stopsAtFirstHost(site(81)+scene.Block(added), wrongPort)
 	r.Nil(r.Store.Get(scene.LockKey(added)), "the lock of the address that the bad file has added")
 
 	out, err := play(good+scene.Block(added), "")
@@ -184,11 +184,22 @@ func TestPlaybook(t *testing.T) {
 	everyHostHas(good)
 	r.Nil(r.Store.Get(scene.LockKey(added)), "the lock of the removed address")
 	visitors.suffersOnly()
+
+	// If the first host is the owner, it hands the address over. That resets a request that is under way at that moment.
+	r.does(first, "consul-vip move "+r.VIP.String()+" -to=h1")
+	visitors = newCrowd(r.Scene, r.VIP.String()+":80", visitorsApart)
+	t.Cleanup(visitors.leaves)
+	r.Await(visitors.gets(""))
+	stopsAtFirstHost(site(81), wrongPort)
+	r.Await(visitors.gets(""))
+	visitors.suffersOnly(wasReset)
 }
 
-// ansibleSSH passes a command of Ansible to [ssh]. Ansible's options come before the host and the command.
+// ansibleSSH passes a command of Ansible to [ssh]. Ansible's options come before the host and the command. A command
+// without input gets a terminal that never ends.
 const ansibleSSH = `#!/bin/sh
 shift $(($# - 2))
+[ ! -t 0 ] || exec </dev/null
 exec ssh "$@"
 `
 
