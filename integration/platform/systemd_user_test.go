@@ -19,7 +19,7 @@ func TestUserUnderTheUnit(t *testing.T) {
 	r.does(b, "useradd --system --home-dir /srv/web --groups adm web; install -m 666 /dev/null /run/seen")
 	write(b, "/etc/default/consul-vip", "CONSUL_HTTP_TOKEN=the-token\nVAULT_TOKEN=another\nOWN=kept\n")
 	write(b, "/etc/systemd/system/shop.service", "[Service]\nExecStart=/bin/sleep 7654321\n")
-	reloadWith := func(user string) {
+	configureWith := func(user string) {
 		b.Configure(s.HCL(scene.Config{VIP: `require = ["notes", "runs"]`}) + fmt.Sprintf(`
 check "notes" {
   command = ["sh", "-c", "echo >/dev/stdout && echo $(id -un) $(id -Gn) $HOME $(pwd -P) $CONSUL_HTTP_TOKEN $VAULT_TOKEN $OWN >>/run/seen"]
@@ -34,13 +34,13 @@ check "runs" {
   command = ["pgrep", "-f", "sleep 7654321"]
   user    = %[1]q
 }`, user))
-		b.Does("systemctl", "reload", scene.Unit)
 	}
 	refused := func(why string) scene.Condition {
 		return r.prints(b, "journalctl --priority=err --unit="+scene.Unit, "configuration not reloaded.*check .*notes.*"+why)
 	}
 
-	reloadWith("web")
+	configureWith("web")
+	fails(b, "systemctl", "reload", scene.Unit)
 	s.Await(refused("not root; remove the key user .* install .*" + withoutSandbox))
 	s.Owns(h)
 	s.Empty(b.Does("cat", "/run/seen"))
@@ -51,9 +51,11 @@ check "runs" {
 	b.Does("systemctl", "stop", "shop")
 	s.Await(checksAre(b, map[string]bool{"notes": true, "runs": false})) // no parent has the check's arguments
 
-	reloadWith("from-ldap")
+	configureWith("from-ldap")
+	fails(b, "systemctl", "reload", scene.Unit)
 	s.Await(refused("LDAP write the numbers"))
-	reloadWith("54321:adm")
+	configureWith("54321:adm")
+	b.Does("systemctl", "reload", scene.Unit)
 	s.Await(r.prints(b, "LC_ALL=C sort -u /run/seen", "^54321 adm / / kept\nhook\nweb web /srv/web / kept\n$"))
 	s.Owns(h)
 }
