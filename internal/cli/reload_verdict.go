@@ -18,10 +18,12 @@ type reloadVerdict struct {
 	final  bool    // a later look would find the same
 }
 
-// judgeReload compares a host with itself before a reload that has added some addresses.
+// judgeReload compares what a host could do before a reload with what it can do now. added are the addresses that the reload has
+// added.
 //
-// A fault may pass, as while the agent opens another interface. Only these are final at once, so that the file can be restored
-// while the address may be down: a check that has failed, a hook without its program, and a stranger that answers.
+// Most faults may be temporary, as while the agent opens another interface. Three faults are final as soon as the checks have decided:
+// a failed check, a hook that cannot run, and another machine that still answers for an added address. An address may be down in these
+// cases, so the operator should be able to restore the file quickly.
 func judgeReload(before, now status.Standing, added []string) reloadVerdict {
 	var faults []error
 	var proven, waits bool

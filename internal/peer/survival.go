@@ -85,7 +85,7 @@ func succession(s *kv.State, vip, owner string) (_ kv.Survival, heirs []string) 
 	case replicas != nil:
 		return kv.Survival{Verdict: kv.FollowsService, Reason: "its standbys answer with status 503, as a database's replicas do"}, replicas
 	case unsure != nil:
-		return unknown("the version on " + printable.List(unsure, printable.Few) + " does not tell a database's replica from a dead service"), unsure
+		return unknown("the agent on " + printable.List(unsure, printable.Few) + " is too old to report whether its service is a replica or is dead"), unsure
 	case service != "" && instances == 1:
 		return kv.Survival{Verdict: kv.FollowsService, Reason: "its service has one instance"}, nil
 	case obstacles == nil:
@@ -136,7 +136,7 @@ func withoutQuorum(s *kv.State, vip string, heirs []string, lost kv.Survival) kv
 			case hasWitness(s, addr, node, l):
 				return survives
 			case l.Witnesses == nil && lost.Verdict == kv.WouldBeDown:
-				verdict = unknown(lost.Reason + ", and the version on " + node + " does not tell whether it names a witness")
+				verdict = unknown(lost.Reason + ", and the agent on " + node + " is too old to report its witnesses")
 			}
 		}
 	}

@@ -80,10 +80,11 @@ func (c *claim) failing() error {
 	return c.hold.err
 }
 
-// succeed notes a run that has attached an address, and reports whether that was news for a failing address.
+// succeed records that the hook has attached an address. It resets the failure counts of the unit's other addresses, and reports
+// whether any of them had failures.
 //
-// The failures of all addresses count anew, because a provider may refuse one address while it attaches another to the same host.
-// The commands then wait for as long as the group makes progress.
+// The counts are reset because a provider may refuse one address while it attaches another to the same host. The commands then wait
+// for as long as the group makes progress.
 func (u *unit) succeed(h *hold) (concernsFailing bool) {
 	if h.attached { // another hook of the event is being retried
 		return false

@@ -23,8 +23,9 @@ const (
 	updated
 )
 
-// standingOf returns the standing of a client for a version. replaced says that its allocation is younger than the run. A failed
-// allocation gets a verdict only then. For an older one the client counts as absent, so that it gets another try.
+// standingOf returns the standing of a client for a version. replaced says that the client's allocation was created during this run.
+// If such an allocation has failed, the client counts as updated, so that the failure is judged. If an older allocation has failed,
+// the client counts as absent, so that Nomad is asked to place a new one.
 func standingOf(c client, version uint64, replaced bool) standing {
 	switch {
 	case !c.connected:
@@ -57,8 +58,8 @@ type demand struct {
 
 	hasty    bool // the trial ends early where waiting would harm visitors
 	newHooks bool // the agent must also be able to run the hooks that are new
-	// allFit demands all addresses of the agent instead of the earlier ones, because the member key from before the run shows the
-	// harm of another run.
+	// allFit requires the agent to be fit for each address for which it has an interface. The member key from before this run is no
+	// baseline if another run's update may already have made the host unfit.
 	allFit bool
 
 	onFault consequence

@@ -73,7 +73,7 @@ func (u *Update) takeBack(ctx context.Context, before *survey) error {
 func (u *Update) revertTo(ctx context.Context, before *survey, current uint64) (uint64, error) {
 	index, err := u.Nomad.revert(ctx, current, *before.fallback.Version)
 	if err == nil && (passed(before.fallback) || before.works) {
-		// Without the mark, the next run only lacks a reason to refuse.
+		// If the mark is missing, the next run merely cannot tell that an agent which is not ready had worked with this version.
 		_ = u.Nomad.markPassed(ctx, index)
 	}
 	return index, err
@@ -121,8 +121,9 @@ func wayBackFrom(current change, held bool, fallback *api.Job) wayBack {
 // deployment of the job has failed.
 const mostNudges = 3
 
-// rush decides when a revert restores the remaining clients together. One at a time is the rule, because an agent that may not ask
-// Nomad hands its addresses over when it stops, and needs a successor. But Nomad may restore the host that an address needs last.
+// rush decides when a revert restores the remaining clients together. One at a time is the rule. An agent without permission to ask
+// Nomad why it is stopping hands its addresses over, so another agent must be running to take them. But Nomad chooses the order, and
+// the only client that can serve an address may come last.
 type rush struct {
 	lost streak
 }

@@ -29,9 +29,10 @@ func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 	return u
 }
 
-// harms reports whether the update may have done harm to what a configuration keeps. The member keys from before that update are
-// gone, so an updated host is compared with the untouched ones. They cannot take the address of a database's primary, which is
-// why a stranded address counts too.
+// harms reports whether the update has left an agent unready, or may have harmed an address that cfg still has. The member keys from
+// before that update are gone, so each updated host is compared with the untouched hosts. That comparison misses an address that only
+// one host can take, such as that of a database's primary. So it also counts as harm if an address has no fit owner and an updated
+// host held it last.
 func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 	return u.unready || slices.ContainsFunc(keys.Names(), func(name string) bool {
 		lacks := func(node string) bool {
