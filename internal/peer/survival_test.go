@@ -179,7 +179,7 @@ func TestSurvival(t *testing.T) {
 		"a pinned primary":           {v4, []change{ineligible(replica, 2, 3), pinned}, down(kv.Pinned, "it is pinned")},
 		"503 without release":        {v4, []change{gone(3), unfit(replica, 2)}, down(kv.NoFitStandby, "h2 is not fit")},
 		"an exit code":               {v4, []change{gone(3), ineligible(exited, 2)}, down(kv.NoFitStandby, "h2 cannot take it")},
-		"0.17.0 declines":            {v4, []change{gone(3), ineligible(older, 2)}, unknown("the version on h2 does not tell a database's replica from a dead service")},
+		"0.17.0 declines":            {v4, []change{gone(3), ineligible(older, 2)}, unknown("the agent on h2 is too old to report whether its service is a replica or is dead")},
 		"replicas without a quorum":  {v4, []change{ineligible(replica, 2, 3), serverOff}, noQuorum},
 		"replicas, unknown quorum":   {v4, []change{ineligible(replica, 2, 3), denied}, unknown("the quorum is unknown: denied")},
 		"one instance":               {v4, []change{gone(2, 3), askedBy("shop", 1)}, single},
@@ -229,7 +229,7 @@ func TestSurvival(t *testing.T) {
 		},
 		"0.17.0 may name a witness": {
 			v4, []change{pair, linkOfH2(func(l *kv.DescribedLink) { l.Witnesses = nil })},
-			unknown("Consul would lose its quorum, and the version on h2 does not tell whether it names a witness"),
+			unknown("Consul would lose its quorum, and the agent on h2 is too old to report its witnesses"),
 		},
 	} {
 		c := newCluster(test.vip)

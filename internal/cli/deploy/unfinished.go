@@ -17,7 +17,8 @@ type unfinished struct {
 func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 	u := new(unfinished)
 	for _, a := range agents {
-		switch node, updated := a.member(keys), v.held(a.alloc.JobVersion); {
+		node := a.member(keys)
+		switch updated := v.held(a.alloc.JobVersion); {
 		case updated && (!a.ready() || node == ""):
 			u.unready = true
 		case updated:

@@ -28,7 +28,8 @@ func (h BrokenHook) Error() string { return fmt.Sprintf("cannot run the hook %q:
 // Losses compares two member keys of one host. It returns the addresses that the host could take before, and now cannot take, takes
 // only if nobody else can, or fails to serve. That includes an address that the new configuration lacks.
 func Losses(before, now kv.Member) (lost []Loss) {
-	was, is := before.Reasons(), now.Reasons()
+	was := before.Reasons()
+	is := now.Reasons()
 	for _, name := range slices.Sorted(maps.Keys(before.VIPs)) {
 		switch _, contends := now.VIPs[name]; {
 		case !contends:
