@@ -160,6 +160,7 @@ func TestHarmOfAnUnfinishedUpdate(t *testing.T) {
 		fit     = `"vips":{"10.0.0.1":100}`
 		notFit  = `"vips":{"10.0.0.1":2102},"unfit":{"dead":["10.0.0.1"]}`
 		unable  = `"ineligible":{"dead":["10.0.0.1"]}`
+		replica = unable + `,"meanings":{"dead":{"kind":"not-passing","declined":true,"declined_by":"http"}}`
 		another = `"vips":{"10.0.0.1":100,"10.0.0.2":100}`
 	)
 	for name, tt := range map[string]struct {
@@ -171,6 +172,7 @@ func TestHarmOfAnUnfinishedUpdate(t *testing.T) {
 		"the updated host is not fit":   {fit, notFit, fit, "h2", true},
 		"it cannot take the address":    {fit, unable, fit, "h2", true},
 		"a replica is updated":          {fit, notFit, notFit, "h2", false},
+		"all replicas are updated":      {fit, replica, replica, "h2 h3", false},
 		"the primary is updated":        {fit, notFit, notFit, "h1 h2", false},
 		"the primary is harmed":         {notFit, notFit, notFit, "h1", true},
 		"the service was dead before":   {notFit, notFit, notFit, "h2", false},

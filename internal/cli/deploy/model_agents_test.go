@@ -51,10 +51,11 @@ func releaseOf(text string) string { return pick(strings.Contains(text, upgraded
 
 // site is the state of the hosts apart from Nomad.
 type site struct {
-	decides   time.Duration // for how long a new agent shows the result that it has inherited
-	primary   string        // if set, the check fails on all other hosts
-	installed string        // the version of the hosts' binary, if it has been replaced
-	oldExits  uint64        // of each running agent
+	decides     time.Duration // for how long a new agent shows the result that it has inherited
+	primary     string        // if set, the check fails on all other hosts
+	installed   string        // the version of the hosts' binary, if it has been replaced
+	uninstalled string        // a host whose binary has been deleted
+	oldExits    uint64        // of each running agent
 
 	holder, lastHolder string
 	unserved           time.Duration // for how long the address has had no fit owner

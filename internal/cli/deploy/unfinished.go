@@ -9,6 +9,9 @@ import (
 
 // unfinished is an update that another run has begun, and that can be reverted. That run may have been killed, or still go on.
 type unfinished struct {
+	// halfway says that some agent has not got the update. Only then is it taken back. Otherwise it may have served for weeks, and
+	// to take it back would remove its addresses and protect no host.
+	halfway            bool
 	unready            bool     // an agent of the update is not ready
 	updated, untouched []string // members
 }
@@ -18,7 +21,9 @@ func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 	u := new(unfinished)
 	for _, a := range agents {
 		node := a.member(keys)
-		switch updated := v.held(a.alloc.JobVersion); {
+		updated := v.held(a.alloc.JobVersion)
+		u.halfway = u.halfway || !updated
+		switch {
 		case updated && (!a.ready() || node == ""):
 			u.unready = true
 		case updated:
@@ -40,8 +45,11 @@ func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 			_, contends := keys.Members[node].VIPs[name]
 			return !contends || keys.Members[node].IsUnfit(name)
 		}
+		harmed := func(node string) bool { // a database's replica answers with 503, and is meant to lack the address
+			return lacks(node) && keys.UnfitMeans(name, node).DeclinedBy != kv.ByHTTP && keys.IneligibleMeans(name, node).DeclinedBy != kv.ByHTTP
+		}
 		othersCan := len(u.untouched) > 0 && !slices.ContainsFunc(u.untouched, lacks)
-		return stays(cfg, keys, name) && (othersCan && slices.ContainsFunc(u.updated, lacks) || u.strands(keys, name))
+		return stays(cfg, keys, name) && (othersCan && slices.ContainsFunc(u.updated, harmed) || u.strands(keys, name))
 	})
 }
 

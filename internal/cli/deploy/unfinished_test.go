@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 const goesBackFirst = "An earlier update is unfinished, so the job first goes back to version 0."
@@ -159,6 +161,51 @@ func TestBadUpdateThatHasRunOnIsNoFallback(t *testing.T) {
 			assert.Equal(t, everywhere("good"), m.running())
 		})
 	}
+}
+
+// To take it back would remove the addresses that it has served since.
+func TestUpdateThatHasReachedAllHostsIsNotTakenBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(t, releases["from 2.0.7"])
+		abandon(t, m, unfit)
+		time.Sleep(3 * time.Minute)
+		u, out := m.update("repaired")
+		require.NoError(t, u.Run(t.Context()))
+		assert.NotContains(t, out.String(), "back")
+	})
+}
+
+// unreadable is a Consul that stops answering once the job has a certain version.
+type unreadable struct {
+	*model
+	version uint64
+}
+
+func (c unreadable) Keys(ctx context.Context) (*kv.State, error) {
+	if job := c.current(); *job.Version == c.version {
+		return nil, errors.New("no leader")
+	}
+	return c.model.Keys(ctx)
+}
+
+func TestUpdateDoesNotBeginBlindAfterATakeBack(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		abandon(t, m, "other")
+		u, _ := m.update(unfit)
+		u.Consul = unreadable{m, 2} // after the first job and the held copy
+		assert.Regexp(t, `taken back, but this one has not begun:\n- Consul cannot be read`, u.Run(t.Context()))
+		assert.Empty(t, m.reached(unfit))
+	})
+}
+
+func TestRunThatHasWaitedSeesThatTheOtherHasEnded(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		abandon(t, m, "other")
+		m.locked(func() { m.place("h2") }) // for whose agent the next run waits
+		time.AfterFunc(time.Second, func() { m.locked(func() { m.register(printed("other")) }) })
+		u, out := m.update("better")
+		require.NoError(t, u.Run(t.Context()), out)
+	})
 }
 
 // An older version might lack its addresses.
