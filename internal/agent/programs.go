@@ -25,6 +25,7 @@ type hookPrograms struct {
 
 	wanted   latest.Latest[*config.Config]
 	examined latest.Latest[*config.Config] // the configuration of the latest look
+	broken   latest.Latest[[]lease.BrokenHook]
 }
 
 // start begins to follow cfg, and waits for the first look. Call it before the member runs, so that its first key is right.
@@ -56,13 +57,23 @@ func (p *hookPrograms) await(ctx context.Context) {
 	}
 }
 
+// reasons returns why each hook cannot run, by its name, whichever addresses the host can take.
+func (p *hookPrograms) reasons() map[string]string {
+	broken, _ := p.broken.Get()
+	reasons := map[string]string{}
+	for _, h := range broken {
+		reasons[h.Name] = h.Reason
+	}
+	return reasons
+}
+
 func (p *hookPrograms) run(ctx context.Context) {
-	var published []lease.BrokenHook
 	for ctx.Err() == nil {
 		cfg, changed := p.wanted.Get()
+		published, _ := p.broken.Get()
 		if broken := brokenHooks(cfg, p.verify); !reflect.DeepEqual(broken, published) {
 			p.publish(broken)
-			published = broken
+			p.broken.Set(broken)
 		}
 		p.examined.Set(cfg)
 		var again <-chan time.Time

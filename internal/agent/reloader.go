@@ -77,7 +77,7 @@ func (r *Reloader) Standing(ctx context.Context) (status.Standing, error) {
 		return status.Standing{}, err
 	}
 	member := r.reporter.member
-	s := status.Standing{Member: member.Entry(), Ending: i.ending}
+	s := status.Standing{Member: member.Entry(), BrokenHooks: r.programs.reasons(), Ending: i.ending}
 	for _, c := range i.Checks {
 		if c.State() == status.FitnessUnknown {
 			s.Undecided = append(s.Undecided, c.Name)

@@ -31,7 +31,8 @@ const (
 	takesA      = `"member":{"vips":{"a":100}}`
 	failsCheck  = `"member":{"vips":{"a":2102},"unfit":{"check web: refused":["a"]},"meanings":{"check web: refused":{"kind":"not-passing"}}}`
 	lacksLink   = `"member":{"ineligible":{"the link is down":["a"]}}`
-	lacksScript = `"member":{"vips":{"a":100},"broken_hooks":{"mail":"/x does not exist"}}`
+	brokenHook  = `"broken_hooks":{"mail":"/x does not exist"}`
+	lacksScript = `"member":{"vips":{"a":100},` + brokenHook + "}," + brokenHook
 	undecided   = `,"undecided":["web"]`
 )
 
@@ -58,7 +59,8 @@ func TestJudgeReload(t *testing.T) {
 		"it had no result before":   {takesA + undecided, takesA + undecided, "", true},
 		"a hook lacks its program":  {takesA, lacksScript, `this host cannot run the hook "mail": /x does not exist`, true},
 		"it did so before":          {lacksScript, lacksScript, "", true},
-		"it lacked another one":     {strings.Replace(lacksScript, "/x", "/y", 1), lacksScript, `this host cannot run the hook "mail": /x does not exist`, true},
+		"a repair shows an old one": {lacksLink + "," + brokenHook, lacksScript, "", true},
+		"it lacked another one":     {strings.Replace(lacksScript, "/x", "/y", 2), lacksScript, `this host cannot run the hook "mail": /x does not exist`, true},
 		"the new address arrives":   {takesA, takesA + `,"awaited":{"new":{}}`, "", false},
 		"a stranger has it":         {takesA, takesA + `,"awaited":{"new":{"stranger":"m","blocks":true}}`, stranger, true},
 		"a stranger had it":         {takesA, takesA + `,"awaited":{"new":{"stranger":"m"}}`, stranger, false},

@@ -35,7 +35,7 @@ func judgeReload(before, now status.Standing, added []string) reloadVerdict {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(now.Member.BrokenHooks)) {
-		if why := now.Member.BrokenHooks[name]; why != before.Member.BrokenHooks[name] {
+		if why := now.BrokenHooks[name]; why != before.BrokenHooks[name] {
 			faults = append(faults, fmt.Errorf("this host %w", verdict.BrokenHook{Name: name, Why: why}))
 			proven = true
 		}

@@ -58,6 +58,8 @@ type ReloadResult struct {
 type Standing struct {
 	// Member is what the agent says about its addresses in its member key, or would say.
 	Member kv.Member `json:"member"`
+	// BrokenHooks is the field of Member with that name, but also has the hooks of addresses that the host cannot take now.
+	BrokenHooks map[string]string `json:"broken_hooks,omitempty"`
 	// Undecided are the required checks that have no result.
 	Undecided []string `json:"undecided,omitempty"`
 	// Ending says that the agent is still giving up an address that was removed, or that moves to another interface.
