@@ -94,7 +94,7 @@ func Private(cfg *config.Config) Settings {
 			[]any{c.TLSSkipVerify, c.ExpectStatus, c.Interval, c.Timeout, c.Rise, c.Fall}) + textIf(c.Retry > 0, c.Retry) + c.User)
 	}
 	for _, h := range cfg.Hooks {
-		s[fmt.Sprintf("hook %q", h.Name)] = digest(fmt.Sprintf("%q %v", h.Command, []any{h.On, h.Timeout, h.VIPs, h.Groups}) + h.User)
+		s[fmt.Sprintf("hook %q", h.Name)] = digest(fmt.Sprintf("%q %v", h.Command, []any{h.On, h.Timeout, h.VIPs, h.Groups}) + h.User + textIf(h.Attach, " attach"))
 	}
 	for _, p := range cfg.Pools {
 		s[fmt.Sprintf("pool %q", p.Name)] = digest(fmt.Sprint(p.Addresses, p.Services))
