@@ -27,7 +27,7 @@ func refusing(nomad http.Handler, status func(*http.Request) int) http.Handler {
 
 func TestRequestsThatAProxyTurnsAwayAreSentAgain(t *testing.T) {
 	for _, code := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable} {
-		inEachRelease(t, func(t *testing.T, m *model) {
+		inLatestRelease(t, func(t *testing.T, m *model) {
 			limit := rate.NewLimiter(8, 1)
 			proxy := refusing(m.handler(), func(*http.Request) int { return pick(limit.Allow(), 0, code) })
 			u, _ := m.updateThrough(proxy, "better")

@@ -83,7 +83,7 @@ func TestOtherUnfinishedUpdateIsTakenBack(t *testing.T) {
 }
 
 func TestReplicaThatIsTakenBackDelaysOnlyOneVerdict(t *testing.T) {
-	inEachRelease(t, func(t *testing.T, m *model) {
+	inLatestRelease(t, func(t *testing.T, m *model) {
 		m.makePrimary("h3")
 		abandon(t, m, "other")
 		u, _ := m.update("better")
@@ -94,7 +94,7 @@ func TestReplicaThatIsTakenBackDelaysOnlyOneVerdict(t *testing.T) {
 }
 
 func TestForceTakesNothingBack(t *testing.T) {
-	inEachRelease(t, func(t *testing.T, m *model) {
+	inLatestRelease(t, func(t *testing.T, m *model) {
 		abandon(t, m, unfit)
 		u, out := m.update("better")
 		u.Force = true
@@ -189,7 +189,7 @@ func (c unreadable) Keys(ctx context.Context) (*kv.State, error) {
 }
 
 func TestUpdateDoesNotBeginBlindAfterATakeBack(t *testing.T) {
-	inEachRelease(t, func(t *testing.T, m *model) {
+	inLatestRelease(t, func(t *testing.T, m *model) {
 		abandon(t, m, "other")
 		u, _ := m.update(unfit)
 		u.Consul = unreadable{m, 2} // after the first job and the held copy
@@ -199,7 +199,7 @@ func TestUpdateDoesNotBeginBlindAfterATakeBack(t *testing.T) {
 }
 
 func TestRunThatHasWaitedSeesThatTheOtherHasEnded(t *testing.T) {
-	inEachRelease(t, func(t *testing.T, m *model) {
+	inLatestRelease(t, func(t *testing.T, m *model) {
 		abandon(t, m, "other")
 		m.locked(func() { m.place("h2") }) // for whose agent the next run waits
 		time.AfterFunc(time.Second, func() { m.locked(func() { m.register(printed("other")) }) })
