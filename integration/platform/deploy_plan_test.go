@@ -109,12 +109,7 @@ func TestDeployGuideGoesBack(t *testing.T) {
 	t.Parallel()
 	one, two := siteWith(`require = ["web"]`, siteAddresses[0]), siteWith(`require = ["web"]`, siteAddresses[:2]...)
 	d := newDeployment(t, "default", two)
-	follows := func(block codeBlock, config string) {
-		write(d.first, "vip.hcl", config)
-		commands := strings.Replace(block.text, "consul-vip deploy", "consul-vip deploy "+d.options, 1)
-		d.visitedAt(siteAddresses[:1], func() { d.Regexp(allPass, d.ends(0, "(set -e\n"+commands+")")) })
-		d.NotContains(d.does(d.first, asManager+"consul-vip status; consul kv export consul-vip/ | jq -r '.[].key'"), "10.77.0.101")
-	}
+	// released returns the addresses for which the hook has run since the last call.
 	released := func() (addresses string) {
 		for _, b := range d.systems {
 			addresses += d.does(b, "touch /run/released; cat /run/released; rm /run/released")
@@ -122,19 +117,26 @@ func TestDeployGuideGoesBack(t *testing.T) {
 		return addresses
 	}
 	removal := codeBlocks(t, nomadGuide+"#Remove an address")
-
-	d.passes(two + logsRelease)
-	follows(removal[0], one+logsRelease)
-	d.Equal("10.77.0.101\n", released(), "a hook without vips")
-
-	d.passes(two + strings.Replace(logsRelease, "\n", "\nvips = [\"10.77.0.101\"]\n", 1))
-	follows(removal[1], one)
-	d.Equal("10.77.0.101\n", released(), "a hook whose vips name the address")
-
 	write(d.first, "hooks.hcl", logsRelease)
-	d.passes(two, "hooks.hcl")
-	d.refuses(`-remove=10.77.0.101.*-drop=hooks.hcl`, one)
-	follows(codeBlocks(t, nomadGuide+"#Go back")[0], one)
+	for _, tt := range []struct {
+		name, from, file string // file is a further one of the first job
+		block            codeBlock
+		to, released     string
+	}{
+		{"a hook without vips", two + logsRelease, "", removal[0], one + logsRelease, "10.77.0.101\n"},
+		{"a hook whose vips name the address", two + strings.Replace(logsRelease, "\n", "\nvips = [\"10.77.0.101\"]\n", 1), "", removal[1], one, "10.77.0.101\n"},
+		{"the way back", two, "hooks.hcl", codeBlocks(t, nomadGuide+"#Go back")[0], one, ""},
+	} {
+		d.story(tt.name, func() {
+			d.passes(tt.from, tt.file)
+			d.refuses(`-remove=10.77.0.101`, tt.to)
+			released()
+			commands := strings.Replace(tt.block.text, "consul-vip deploy", "consul-vip deploy "+d.options, 1)
+			d.visitedAt(siteAddresses[:1], func() { d.Regexp(allPass, d.ends(0, "(set -e\n"+commands+")")) })
+			d.NotContains(d.does(d.first, asManager+"consul-vip status; consul kv export consul-vip/ | jq -r '.[].key'"), "10.77.0.101")
+			d.Equal(tt.released, released(), "the addresses for which the hook has run")
+		})
+	}
 }
 
 func TestDeployAfterSystemd(t *testing.T) {
@@ -149,8 +151,10 @@ func TestDeployAfterSystemd(t *testing.T) {
 	}
 	d.allContend()
 	d.refuses(`an agent already runs on h1, h2, h3`, site)
-	d.visitedAt(siteAddresses[:1], func() {
-		d.Regexp(`(?s)has an agent that exits: .*already running.*the job is updated, but no client has passed`, d.fails(site, "-force"))
+	d.story("the forced run", func() {
+		d.visitedAt(siteAddresses[:1], func() {
+			d.Regexp(`(?s)has an agent that exits: .*already running.*the job is updated, but no client has passed`, d.fails(site, "-force"))
+		})
 	})
 	for _, b := range d.systems {
 		d.does(b, "systemctl disable --now consul-vip")

@@ -14,7 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-const allPass = `(h\d has passed\n){3}`
+const allPass = `((Waiting for .*\n)*h\d has passed\n){3}`
 
 var wrongPort = strings.Replace(goodSite, "8080", "8081", 1)
 

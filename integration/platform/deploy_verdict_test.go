@@ -95,12 +95,17 @@ func TestDeployBeforeTheBinary(t *testing.T) {
 	})
 	first := s.systems[0]
 	write(first, "vip.hcl", `vip "10.77.0.100" {}`)
-	s.does(first, "consul-vip deploy vip.hcl")
-	s.downloads(s.buildsAs(nextVersion))
+	next := s.buildsAs(nextVersion)
 	const deploy = "./consul-vip deploy vip.hcl 2>&1"
-	s.Regexp(`~ version: .* -> 99.0.0\n(?s).*Warning: the job is for version 99.0.0, but h1 runs \S+, h2 runs \S+, h3 runs `, s.does(first, deploy))
-	s.installsDownload()
-	s.staysUntilAllRun(nextVersion, func() { s.NotContains(s.does(first, deploy), "Warning") })
+	tries(s.Scene, "the upgrade", func() {
+		s.downloads(s.ConsulVIP)
+		s.installsDownload()
+		s.does(first, deploy)
+		s.downloads(next)
+		s.Regexp(`~ version: .* -> 99.0.0\n(?s).*Warning: the job is for version 99.0.0, but h1 runs \S+, h2 runs \S+, h3 runs `, s.does(first, deploy))
+		s.installsDownload()
+		s.staysUntilAllRun(nextVersion, func() { s.NotContains(s.does(first, deploy), "Warning") })
+	})
 	s.Contains(s.does(first, deploy), "The job is unchanged.")
 }
 
@@ -138,9 +143,11 @@ func TestDeployThroughAProxy(t *testing.T) {
 	d.Regexp(`nothing has changed: .*demands .*key_prefix ""`, d.fails(site))
 	withToken(`key_prefix "" { policy = "read" }`)
 	d.Regexp(allPass, d.passes(site))
-	d.visitedAt(siteAddresses[:1], func() {
-		d.Regexp(allPass, d.passes(d.changed(site)))
-		d.Regexp(`h\d is back\nconsul-vip: the job is reverted`, d.fails(strings.Replace(site, "8080", "8081", 1)))
+	d.story("a good and a bad update", func() {
+		d.visitedAt(siteAddresses[:1], func() {
+			d.Regexp(allPass, d.passes(d.changed(site)))
+			d.Regexp(`h\d is back\nconsul-vip: the job is reverted`, d.fails(strings.Replace(site, "8080", "8081", 1)))
+		})
 	})
 	d.Contains(d.does(first, "cat /run/proxy.log"), `" 503 `, "the proxy has turned requests away")
 

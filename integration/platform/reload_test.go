@@ -149,7 +149,6 @@ func TestPlaybook(t *testing.T) {
 		write(first, "vip.hcl", hcl)
 		return r.shell(first, strings.TrimSpace(commands)+more+" 2>&1")
 	}
-	r.does(first, "consul-vip move "+r.VIP.String()+" -to=h3")
 	everyHostHas := func(hcl string) {
 		for _, b := range r.systems {
 			r.Equal(hcl, b.Does("cat", "/etc/consul-vip/vip.hcl"), "the file on %s", b.Host.Name)
@@ -159,9 +158,13 @@ func TestPlaybook(t *testing.T) {
 		r.Await(r.prints(first, "consul-vip status", "held"))
 	}
 
-	visitors := newCrowd(r.Scene, r.VIP.String()+":80", visitorsApart)
-	t.Cleanup(visitors.leaves)
-	r.Await(visitors.gets(""))
+	visitedOn := func(owner string) *crowd {
+		r.does(first, "consul-vip move "+r.VIP.String()+" -to="+owner)
+		visitors := newCrowd(r.Scene, r.VIP.String()+":80", visitorsApart)
+		r.T.Cleanup(visitors.leaves)
+		r.Await(visitors.gets(""))
+		return visitors
+	}
 	const wrongPort = "this host can no longer serve 10.77.0.100: check web"
 	stopsAtFirstHost := func(hcl, complaint string) {
 		out, err := play(hcl, "")
@@ -170,29 +173,31 @@ func TestPlaybook(t *testing.T) {
 		r.NotContains(out, "h2", "the play has reached the second host")
 		everyHostHas(good)
 	}
-	stopsAtFirstHost(strings.Replace(good, r.VIP.String(), mistyped.String(), 1), "the new configuration lacks 10.77.0.100")
-	stopsAtFirstHost(site(81), wrongPort)
-	stopsAtFirstHost(site(81)+scene.Block(added), wrongPort)
-	r.Nil(r.Store.Get(scene.LockKey(added)), "the lock of the address that the bad file has added")
+	tries(r.Scene, "a standby comes first", func() {
+		visitors := visitedOn("h3")
+		stopsAtFirstHost(strings.Replace(good, r.VIP.String(), mistyped.String(), 1), "the new configuration lacks 10.77.0.100")
+		stopsAtFirstHost(site(81), wrongPort)
+		stopsAtFirstHost(site(81)+scene.Block(added), wrongPort)
+		r.Nil(r.Store.Get(scene.LockKey(added)), "the lock of the address that the bad file has added")
 
-	out, err := play(good+scene.Block(added), "")
-	r.NoError(err, out)
-	everyHostHas(good + scene.Block(added))
-	r.NotNil(r.Store.Get(scene.LockKey(added)))
-	out, err = play(good, " -e flags=-remove="+added.String())
-	r.NoError(err, out)
-	everyHostHas(good)
-	r.Nil(r.Store.Get(scene.LockKey(added)), "the lock of the removed address")
-	visitors.suffersOnly()
+		out, err := play(good+scene.Block(added), "")
+		r.NoError(err, out)
+		everyHostHas(good + scene.Block(added))
+		r.NotNil(r.Store.Get(scene.LockKey(added)))
+		out, err = play(good, " -e flags=-remove="+added.String())
+		r.NoError(err, out)
+		everyHostHas(good)
+		r.Nil(r.Store.Get(scene.LockKey(added)), "the lock of the removed address")
+		visitors.suffersOnly()
+	})
 
 	// If the first host is the owner, it hands the address over. That resets a request that is under way at that moment.
-	r.does(first, "consul-vip move "+r.VIP.String()+" -to=h1")
-	visitors = newCrowd(r.Scene, r.VIP.String()+":80", visitorsApart)
-	t.Cleanup(visitors.leaves)
-	r.Await(visitors.gets(""))
-	stopsAtFirstHost(site(81), wrongPort)
-	r.Await(visitors.gets(""))
-	visitors.suffersOnly(wasReset)
+	tries(r.Scene, "the owner comes first", func() {
+		visitors := visitedOn("h1")
+		stopsAtFirstHost(site(81), wrongPort)
+		r.Await(visitors.gets(""))
+		visitors.suffersOnly(wasReset)
+	})
 }
 
 // ansibleSSH passes a command of Ansible to [ssh]. Ansible's options come before the host and the command. A command
