@@ -27,8 +27,10 @@ func TestNomadAnnounce(t *testing.T) {
 		s.NoError(err)
 	}
 	t.Cleanup(func() { operate(context.Background(), "job", "stop", "-purge", floating) })
+	file, err := filepath.Abs(filepath.Join(shippedJobs, "announce.nomad.hcl"))
+	s.NoError(err)
 	operate(t.Context(), "job", "run", "-var=binary="+s.ConsulVIP, "-var=ip="+s.VIP.String(),
-		"-var=command=/bin/sleep", `-var=args=["86400"]`, filepath.Join(jobFiles(t), "announce.nomad.hcl"))
+		"-var=command=/bin/sleep", `-var=args=["86400"]`, file)
 
 	owner := floatsOn(s, nomad, nil)
 	s.RestartClient()

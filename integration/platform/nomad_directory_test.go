@@ -39,20 +39,16 @@ func TestNomadAllocationIsClosed(t *testing.T) {
 	for _, client := range s.Servers {
 		s.NoError(os.Chmod(filepath.Dir(allocations(client)), openToAll))
 	}
+	s.flags = []string{"-max-parallel=3"}
 	printed := func() string {
-		s.revision++ // so that Nomad replaces the allocations
-		return s.printJob(s.ConsulVIP, "-binary="+s.ConsulVIP, "-vip="+s.VIP.String(), "-max-parallel=3",
-			"-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, fmt.Sprint("-env=REVISION=", s.revision))
+		s.revise()
+		return s.printed()
 	}
 	run := func(text string) { s.rollsOutBy("job", "run", "-detach", s.written("printed.nomad.hcl", text)) }
 
 	s.each("a job that does not ask", func(*testing.T) {
 		run(strings.Replace(printed(), `, CLOSE_ALLOC_DIR = "true"`, "", 1))
 		s.allocationIs(h, openToAll)
-	})
-	tries(s.Scene, "an update to the job file", func() {
-		s.tasks().stays(s.ready(), func() { s.rollsOut() })
-		s.allocationIs(h, onlyForRoot)
 	})
 	tries(s.Scene, "an update to the printed job", func() {
 		s.tasks().stays(s.ready(), func() { run(printed()) })

@@ -6,7 +6,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
-// TestNomadRestartsAnAgentThatExits runs the shipped job, and needs neither systemd nor Docker. An owner that loses its
+// TestNomadRestartsAnAgentThatExits runs the printed job, and needs neither systemd nor Docker. An owner that loses its
 // session or hears a foreign claim exits, the address gets an owner again, and Nomad restarts the task.
 func TestNomadRestartsAnAgentThatExits(t *testing.T) {
 	t.Parallel()

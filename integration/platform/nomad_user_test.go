@@ -29,12 +29,12 @@ func TestNomadScriptsOfOtherUsers(t *testing.T) {
 	t.Parallel()
 	s := ownJob(t, lab.ClusterConfig{Hosts: 1})
 	h := s.Servers[0]
-	config := fmt.Sprintf("vip %q {}\n", s.VIP) +
-		fmt.Sprintf(lookAround, "key", "", `user = "nobody"`) +
+	s.config += fmt.Sprintf(lookAround, "key", "", `user = "nobody"`) +
 		fmt.Sprintf(lookAround, "runuser", `"runuser", "-u", "nobody", "--", `, "") +
 		fmt.Sprintf(lookAround, "itself", `"setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", `, "")
-	s.rollsOutBy("job", "run", "-detach", s.written("printed.nomad.hcl", s.printJob(s.ConsulVIP, "-binary="+s.ConsulVIP,
-		"-env=CONSUL_VIP_CONSUL_PREFIX="+s.Name, "-env=CONSUL_HTTP_TOKEN=the-token", "-env=PATH=/usr/sbin:/usr/bin:/sbin:/bin", s.written("vip.hcl", config))))
+	s.env["CONSUL_HTTP_TOKEN"] = "the-token"
+	s.env["PATH"] = "/usr/sbin:/usr/bin:/sbin:/bin"
+	s.rollsOut()
 	s.ready()
 	id := s.allocation(h).ID
 	for hook, saw := range map[string]string{"key": "in-root", "runuser": "in-root", "itself": "the-token"} {

@@ -39,16 +39,10 @@ func skipUnlessCI(t testing.TB, reason string) {
 	end(reason)
 }
 
-// HasNomad skips the test if there is no Nomad.
-func HasNomad(t *testing.T) {
-	t.Helper()
-	Program(t, lab.Nomad)
-}
-
 // NeedsNomad ends the test where Nomad is not there or cannot run jobs.
 func NeedsNomad(t *testing.T) {
 	t.Helper()
-	HasNomad(t)
+	Program(t, lab.Nomad)
 	if lab.Nested() {
 		t.Skip("Nomad needs the machine's own root: it gives directories to other users")
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// standInConfig is a web server in place of Traefik: it answers every request with the
-// host's name, and /ping with 200 while a file exists.
-const standInConfig = scene.NginxHead + `
+// webConfig is a web server that answers every request with the host's name, and /ping with 200 while a file exists.
+const webConfig = scene.NginxHead + `
   server {
     listen 80;
     location / { return 200 "%s"; }
@@ -32,31 +31,64 @@ const standInConfig = scene.NginxHead + `
 }
 `
 
-// traefikScene is a scene in which the job's Traefik is a web server.
-type traefikScene struct{ *jobScene }
+// webJob runs that server on every client, and registers it as the guide says. Its argument is the server's directory.
+const webJob = `job "web" {
+  type = "system"
+  group "web" {
+    network {
+      port "http" { static = 80 }
+      port "ping" { static = 8082 }
+    }
+    task "web" {
+      driver         = "raw_exec"
+      shutdown_delay = "5s"
+      config {
+        command = "nginx"
+        args    = ["-e", "stderr", "-p", %q, "-c", "nginx.conf"]
+      }
+      service {
+        name = "web"
+        port = "http"
+        check {
+          name     = "ping"
+          type     = "http"
+          port     = "ping"
+          path     = "/ping"
+          interval = "2s"
+          timeout  = "1s"
+        }
+      }
+    }
+  }
+}`
 
-// newTraefikScene prepares a scene; no job runs yet, and Traefik will be healthy nowhere.
-func newTraefikScene(t *testing.T, vip netip.Addr) traefikScene {
+// webScene is a scene whose address requires the service of webJob.
+type webScene struct{ *jobScene }
+
+// newWebScene runs the web servers, which are healthy nowhere. The agents do not run yet.
+func newWebScene(t *testing.T, vip netip.Addr) webScene {
 	t.Helper()
-	s := traefikScene{newJobScene(t, "consul-vip-traefik.nomad.hcl", vip)}
+	s := webScene{newJobScene(t, vip)}
+	s.config = `check "web" { service = "web" }` + "\n" + scene.Block(vip, `require = ["web"]`, `when_none_fit = "release"`, "reset_connections = true")
 	for _, h := range s.Servers {
-		_, err := h.WriteFile("traefik/nginx.conf", fmt.Appendf(nil, standInConfig, h.Name, s.healthFile(h)))
+		_, err := h.WriteFile("web/nginx.conf", fmt.Appendf(nil, webConfig, h.Name, s.healthFile(h)))
 		s.NoError(err)
 		s.sicken(h)
 		s.Await(s.portFree(h, 80))
 	}
 	// Each client replaces the reference, to which HCL makes "$$".
-	dir := filepath.Join(filepath.Dir(s.Servers[0].Dir), "$${node.unique.name}", "traefik")
-	s.vars = append(
-		s.vars, fmt.Sprintf("-var=vips=[%q]", vip), "-var=when_none_fit=release", "-var=traefik=nginx",
-		fmt.Sprintf(`-var=traefik_args=["-e", "stderr", "-p", %q, "-c", "nginx.conf"]`, dir),
-	)
+	dir := filepath.Join(filepath.Dir(s.Servers[0].Dir), "$${node.unique.name}", "web")
+	s.operate("job", "run", "-detach", s.written("web.nomad.hcl", fmt.Sprintf(webJob, dir)))
+	t.Cleanup(func() {
+		_, err := s.nomad.Run(context.Background(), "job", "stop", "-purge", "-no-shutdown-delay", "web")
+		s.NoError(err)
+	})
 	return s
 }
 
 // portFree is met when nothing listens at a port of a host. Nomad ends the tasks of a job
 // that is purged only after the command has returned.
-func (s traefikScene) portFree(h *lab.Host, port uint16) scene.Condition {
+func (s webScene) portFree(h *lab.Host, port uint16) scene.Condition {
 	return scene.Expect(fmt.Sprintf("nothing at port %d of %s", port, h.Name), func() error {
 		ctx, cancel := context.WithTimeout(s.T.Context(), scene.Slack)
 		defer cancel()
@@ -72,23 +104,23 @@ func (s traefikScene) portFree(h *lab.Host, port uint16) scene.Condition {
 }
 
 // healthFile is the file that makes the web server of a host healthy.
-func (s traefikScene) healthFile(h *lab.Host) string {
-	return filepath.Join(h.Dir, "traefik", "healthy")
+func (s webScene) healthFile(h *lab.Host) string {
+	return filepath.Join(h.Dir, "web", "healthy")
 }
 
 // heal makes the web server of a host healthy, and sicken ends that.
-func (s traefikScene) heal(h *lab.Host) {
+func (s webScene) heal(h *lab.Host) {
 	s.T.Helper()
 	s.NoError(os.WriteFile(s.healthFile(h), nil, 0o644))
 }
 
-func (s traefikScene) sicken(h *lab.Host) {
+func (s webScene) sicken(h *lab.Host) {
 	s.T.Helper()
 	s.NoError(os.RemoveAll(s.healthFile(h)))
 }
 
 // fit waits until hosts contend as fit.
-func (s traefikScene) fit(hosts ...*lab.Host) {
+func (s webScene) fit(hosts ...*lab.Host) {
 	s.T.Helper()
 	for _, h := range hosts {
 		s.Await(s.Store.MemberWith(h, s.VIP, 100))
@@ -96,14 +128,14 @@ func (s traefikScene) fit(hosts ...*lab.Host) {
 }
 
 // cannotTakeIt requires that an operator who wants the address on a host is told why not.
-func (s traefikScene) cannotTakeIt(h *lab.Host, why string) {
+func (s webScene) cannotTakeIt(h *lab.Host, why string) {
 	s.T.Helper()
 	s.Contains(s.CLI.Fail(h, "move", s.VIP.String(), "-to="+h.Name).Stderr, why)
 }
 
 // moved waits until the address is on another host than old, whose web server a client
 // reaches, and returns it. The address must have moved as in a planned stop.
-func (s traefikScene) moved(old *lab.Host) *lab.Host {
+func (s webScene) moved(old *lab.Host) *lab.Host {
 	s.T.Helper()
 	next := s.TakenOver(old)
 	s.Await(s.Services.ServedAt(80, next))
@@ -111,10 +143,9 @@ func (s traefikScene) moved(old *lab.Host) *lab.Host {
 	return next
 }
 
-// TestNomadTraefik follows a web server in place of Traefik, which Nomad runs and registers
-// in Consul.
-func TestNomadTraefik(t *testing.T) {
-	s := newTraefikScene(t, netip.MustParseAddr("10.77.2.5"))
+// TestNomadServiceCheck has the address follow a web server that Nomad runs and registers in Consul.
+func TestNomadServiceCheck(t *testing.T) {
+	s := newWebScene(t, netip.MustParseAddr("10.77.2.5"))
 	h1, h2, h3 := s.Servers[0], s.Servers[1], s.Servers[2]
 	s.heal(h2)
 	s.submit("-detach")
@@ -129,16 +160,16 @@ func TestNomadTraefik(t *testing.T) {
 	s.Await(s.OwnedBy(h2))
 	s.sicken(h2)
 	owner := s.moved(h2)
-	s.cannotTakeIt(h2, "check traefik: ping is critical (the agent's log has the output)")
+	s.cannotTakeIt(h2, "check web: ping is critical (the agent's log has the output)")
 	s.heal(h2)
 	s.fit(h2)
 
 	// Nomad stops it, and takes it out of Consul before.
-	a, err := s.nomad.Allocation(job, "traefik", owner)
+	a, err := s.nomad.Allocation("web", "web", owner)
 	s.NoError(err)
 	s.operate("alloc", "stop", "-detach", a.ID)
 	last := s.moved(owner)
-	s.cannotTakeIt(owner, `check traefik: service "traefik" is not registered with this host's Consul agent`)
+	s.cannotTakeIt(owner, `check web: service "web" is not registered with this host's Consul agent`)
 
 	for _, h := range s.Servers {
 		s.sicken(h)
@@ -148,7 +179,7 @@ func TestNomadTraefik(t *testing.T) {
 	for _, h := range s.Servers {
 		s.Await(scene.Expect("status to say why "+h.Name+" cannot take it", func() error {
 			row, err := s.CLI.StatusRow(h1)
-			if reasons := fmt.Sprint(row["ineligible"]); err == nil && !strings.Contains(reasons, h.Name+":check traefik: ") {
+			if reasons := fmt.Sprint(row["ineligible"]); err == nil && !strings.Contains(reasons, h.Name+":check web: ") {
 				err = fmt.Errorf("%q", reasons)
 			}
 			return err
