@@ -8,7 +8,7 @@
 # It has no CA certificates, no users and no time zones. For a Consul with TLS, set
 # CONSUL_CACERT. The log is in UTC. It needs the host's network and the
 # capabilities NET_ADMIN and NET_RAW, and runs as root, because Docker gives added
-# capabilities to nobody else; examples/compose.yml and nomad/consul-vip.nomad.hcl give
+# capabilities to nobody else; examples/compose.yml and `consul-vip deploy -image` give
 # it just these.
 
 FROM scratch

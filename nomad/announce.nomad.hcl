@@ -7,7 +7,7 @@
 #
 # When the group moves, the new sidecar waits until the old one has let the address go. After
 # the death of a host the address comes back as soon as Nomad has noticed, which takes some
-# ten seconds; the agent's job files take about a second.
+# ten seconds; the agent takes about a second.
 #
 # Each client needs the binary. Its Nomad must run as root and enable the driver:
 #

@@ -31,7 +31,7 @@ type tree struct {
 
 // examples match the files that show how to use the program.
 var examples = []string{"examples/*.hcl", "examples/*.conf", "examples/*.yml", "examples/*.json", "examples/*.sh", "examples/cloud/*",
-	"nomad/*.hcl", "packaging/pack/*.hcl", "packaging/pack/templates/*"}
+	"nomad/*.hcl"}
 
 // add adds a file.
 func (t *tree) add(name string, mode fs.FileMode, data []byte) {
