@@ -104,10 +104,10 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-// needCluster are the metrics that need other members, a group or a pool.
+// needCluster are the metrics that need other members, a group, a pool or a Consul that asks for a certificate.
 var needCluster = []string{
 	"consul_vip_host_check_misses_total", "consul_vip_service_address", "consul_vip_ignored_tags",
-	"consul_vip_group_address", "consul_vip_group_disputed", "consul_vip_group_owners",
+	"consul_vip_group_address", "consul_vip_group_disputed", "consul_vip_group_owners", "consul_vip_certificate_timestamp_seconds",
 }
 
 func TestMetrics(t *testing.T) {

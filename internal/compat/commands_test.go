@@ -12,6 +12,7 @@ const (
 	consulFlags = "-http-addr=x -token=x -token-file=x -ca-file=x -ca-path=x -client-cert=x -client-key=x " +
 		"-tls-server-name=x -datacenter=x -namespace=x -partition=x"
 	operatorFlags = consulFlags + " -prefix=x -timeout=1s -json"
+	jobFlags      = "-binary=x -config=x -constraint=meta.a=b -cpu=100 -env=A=b -image=x -max-parallel=1 -memory=128 -node-pool=x -nomad-version=1.10 -vip=10.77.0.100"
 )
 
 // commands are the released commands with all their flags, each with a value of its type.
@@ -20,11 +21,12 @@ var commands = map[string]string{
 	"announce": "-arp-reply -arp-request -count=1 -delay=1s -delay=1 -die-if-ip-exists -interface=x -interval=1s -interval=1 " +
 		"-ip=x -jitter=1s -jitter=1 -log-json -log-level=info -mac=x -once -remove-pre-existing-ip -target=x -unmanaged-ip " +
 		"-wait=1s -wait=1 -watch=no -watch-delay=1s -watch-delay=1 -watch-immediately",
+	"deploy":   consulFlags + " " + jobFlags + " -dry-run -force -remove=10.77.0.101",
 	"doctor":   consulFlags + " -config=x -json",
 	"drain":    operatorFlags + " -node=x -force",
 	"history":  operatorFlags + " -follow -node=x -since=1h",
 	"import":   "-config-id=x -strict",
-	"job":      "-binary=x -config=x -constraint=meta.a=b -cpu=100 -env=A=b -image=x -max-parallel=1 -memory=128 -node-pool=x -nomad-version=1.10 -vip=10.77.0.100",
+	"job":      jobFlags,
 	"members":  operatorFlags,
 	"move":     operatorFlags + " -to=x -pin -pin=false",
 	"policy":   "-config=x -env=A=b -node=x -vip=10.77.0.100",

@@ -10,7 +10,7 @@ import (
 )
 
 // storedFormats has a release of each format, the oldest first. testdata/stored/README.md says what was done with each.
-var storedFormats = []string{"a95abac", "6525974", "bc33410", "c1b1038", "e243ec7", "fccf9cb", "cce6d65", "63a47c6", "2396298"}
+var storedFormats = []string{"a95abac", "6525974", "bc33410", "c1b1038", "e243ec7", "fccf9cb", "cce6d65", "63a47c6", "2396298", "10fe7e03"}
 
 // firstWithHistory is the format that brought the history, and the commands members and pools.
 const firstWithHistory = 4
@@ -45,7 +45,7 @@ func TestStoredKeys(t *testing.T) {
 // TestStoredDecisions checks the pin, the drain and the parked address, also for the releases that lacked the commands to show them.
 func TestStoredDecisions(t *testing.T) {
 	eachFormat(t, func(t *testing.T, format int, c *storedCluster) {
-		pinned, parked := fmt.Sprintf("10.77.0.1%d1", format), fmt.Sprintf("10.77.0.1%d2", format)
+		pinned, parked := fmt.Sprint("10.77.0.", 101+10*format), fmt.Sprint("10.77.0.", 102+10*format)
 		status := c.rows(t, "status")
 		assertHas(t, "pinned", object{"pin": "h2", "state": "held", "node": "h2", "job": "ingress"}, rowWith(t, status, "vip", pinned))
 		assertHas(t, "parked", object{"pin": "-", "state": "free", "node": nil}, rowWith(t, status, "vip", parked))
@@ -74,6 +74,13 @@ func TestStoredFaults(t *testing.T) {
 	assertHas(t, "contested", object{"state": "free", "node": nil}, row)
 	assert.Contains(t, row["note"], "contested by 02:00:00:00:00:28 since 2027-01-05T19:04:43Z")
 	assertHas(t, "conflict", object{"addresses": []any{contested}, "from": "h1", "to": ""}, rowWith(t, history, "cause", "conflict"))
+}
+
+// TestStoredFailingHook has what the format 10 has added: an owner whose hook cannot attach its address.
+func TestStoredFailingHook(t *testing.T) {
+	row := rowWith(t, serveStored(t, "10fe7e03").rows(t, "status"), "vip", "10.77.0.208")
+	assertHas(t, "unattached", object{"state": "held", "node": "h2"}, row)
+	assert.Contains(t, row["note"], "failing on h2")
 }
 
 // TestStoredMovesWithoutAHistory has the formats whose records tell the last move, without a cause.

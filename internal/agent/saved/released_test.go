@@ -26,14 +26,14 @@ var retired = regexp.MustCompile(`\.value\.(moves|awaits_bids|skips_idle)$`)
 // TestReleasedFiles opens the files that h1 left at its second planned restart, in the clusters that
 // internal/compat/testdata/stored/README.md describes. These files never change.
 func TestReleasedFiles(t *testing.T) {
-	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7, "63a47c6": 8, "2396298": 9} {
+	for commit, format := range map[string]int{"e243ec7": 5, "fccf9cb": 6, "cce6d65": 7, "63a47c6": 8, "2396298": 9, "10fe7e03": 10} {
 		t.Run(commit, func(t *testing.T) {
 			data, err := os.ReadFile("testdata/" + commit + ".json")
 			require.NoError(t, err)
 			s, err := decode(data)
 			require.NoError(t, err)
 
-			vip := func(n int) string { return fmt.Sprintf("10.77.0.1%d%d", format, n) }
+			vip := func(n int) string { return fmt.Sprint("10.77.0.", 100+10*format+n) }
 			prefix, keys := fmt.Sprint("format-", format), s.Keys
 			assert.Equal(t, []string{"h1", prefix}, []string{s.Node, s.Prefix})
 			assert.Equal(t, []string{"h2", kv.Nobody}, []string{keys.Pin(vip(1)), keys.Pin(vip(2))})
@@ -47,7 +47,7 @@ func TestReleasedFiles(t *testing.T) {
 				left = append(left, netip.MustParseAddr(vip(n)))
 			}
 			if format >= 8 {
-				left, macs = append(left, netip.MustParseAddr(fmt.Sprintf("fd77::1%d6", format))), append(macs, "02:00:00:00:02:02")
+				left, macs = append(left, netip.MustParseAddr(fmt.Sprint("fd77::", 106+10*format))), append(macs, "02:00:00:00:02:02")
 			}
 			assert.Equal(t, peer.ParseMACs(macs), peer.MACsOf(keys, "h2"))
 			assert.ElementsMatch(t, left, s.Left)
@@ -98,6 +98,19 @@ func TestReleasedMeanings(t *testing.T) {
 
 	want := kv.Meaning{Kind: kv.NotPassing, Check: "web", Result: "Service 'format-9-web' check is critical"}
 	assert.Equal(t, want, s.Keys.UnfitMeans("10.77.0.190", "h3"))
+}
+
+// TestReleasedFailingHook has an owner whose hook cannot attach its address.
+func TestReleasedFailingHook(t *testing.T) {
+	const unattached, reason = "10.77.0.208", "hook provider: exit status 1"
+	data, err := os.ReadFile("testdata/10fe7e03.json")
+	require.NoError(t, err)
+	s, err := decode(data)
+	require.NoError(t, err)
+
+	assert.True(t, s.Keys.Locks[unattached].Record.Attaching)
+	assert.Equal(t, map[string][]string{reason: {unattached}}, s.Keys.Members["h2"].Warning)
+	assert.Equal(t, kv.Meaning{Kind: kv.Unattached}, s.Keys.Members["h2"].Meanings[reason])
 }
 
 // leavesOf returns each value of a file by its path, also those inside the keys.
