@@ -3,8 +3,8 @@ package platform
 // An operator who takes the changelog's steps under "Upgrading", in their order. Change these tests with those steps.
 
 import (
+	"errors"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -25,98 +25,42 @@ func TestUpgradeStepsUnderNomad(t *testing.T) {
 }
 
 func upgradesUnderNomad(t *testing.T) {
-	s := newReleasedJob(t)
-	jobPorts := s.jobPorts()
-	s.answers(jobPorts, http.StatusOK, "/", "/v1/status")
+	s := newReleasedSite(t)
+	options := s.startsReleasedNomad()
+	write(s.owner, "vip.hcl", namesTokenFile+releasedAddresses+providerHook)
+	write(s.owner, "chat.hcl", chatHook)
+	s.does(s.owner, asManager+"consul-vip deploy "+options+" vip.hcl chat.hcl")
+	s.placesAddresses()
 
-	s.movesTheFailingAddress()
-	s.preparesUpgrade()
-	s.config += "http { address = \":9555\" }\n"
-	options := s.optionsOfTheBlock()
 	blocks := codeBlocks(t, "guides/upgrade.md#Under Nomad")
-	deploys := func(block codeBlock) string {
-		write(s.owner, "vip.hcl", s.config)
-		return s.does(s.owner, asManager+strings.Replace(block.text, "vip.hcl", options+" vip.hcl", 1))
-	}
-	s.Contains(deploys(blocks[0]), "No address comes or goes.")
+	dryRun, deploy := blocks[0].text, blocks[1].text
+	with := func(command, args string) string { return asManager + strings.Replace(command, "vip.hcl", args, 1) }
+	drops := s.refusedFor(asManager + dryRun)
+	s.ElementsMatch([]string{"-drop=chat.hcl", "-drop=NOMAD_ADDR", "-drop=NOMAD_TOKEN"}, drops)
+	s.does(s.owner, with(dryRun, strings.Join(drops, " ")+" vip.hcl"))
+	s.Contains(s.does(s.owner, with(dryRun, options+" vip.hcl chat.hcl")), "No address comes or goes.")
 	s.jobMovesNothing(func() {
 		for _, b := range s.systems {
 			deb.install(b, "/new")
 		}
-		s.Regexp(allPass, deploys(blocks[1]))
+		s.Regexp(allPass, s.does(s.owner, with(deploy, options+" vip.hcl chat.hcl")))
 	})
-	s.answers(s.jobPorts(), http.StatusNotFound, "/", "/v1/status")
-	s.answers(s.jobPorts(), http.StatusOK, "/metrics", "/healthz", "/readyz")
-	var fixedPorts []string
-	for _, h := range s.Servers {
-		fixedPorts = append(fixedPorts, h.Addr.String()+":9555")
-	}
-	s.answers(fixedPorts, http.StatusOK, "/", "/v1/status")
 
-	s.addsStandby()
-	s.changesRouteHooks()
-	s.jobMovesNothing(func() {
-		s.deletesOldTokens()
-		s.Regexp(allPass, deploys(blocks[1]))
-		s.addsRoutes()
-	})
-	s.standbyRuns(1)
-	s.jobMovesNothing(func() { s.does(s.owner, "nomad job restart -yes -on-error=fail -batch-wait=5s consul-vip") })
-	s.standbyRuns(2)
-
-	s.routeStays()
+	s.Contains(s.does(s.owner, "consul-vip validate vip.hcl chat.hcl 2>&1"), "attach = true")
+	write(s.owner, "vip.hcl", namesTokenFile+releasedAddresses+attachingHook)
+	s.jobMovesNothing(func() { s.Regexp(allPass, s.does(s.owner, with(deploy, options+" chat.hcl vip.hcl"))) })
 	s.onlyTheProviderDecides()
-	s.riseHolds()
 }
 
-// newReleasedJob runs the job with the shell block of the last release's guide.
-func newReleasedJob(t *testing.T) *releasedSite {
-	t.Helper()
-	s := newReleasedSite(t, fmt.Sprintf("consul { token_file = %q }\n", tokenFile))
-	for _, b := range s.systems {
-		write(b, "/etc/nomad.d/consul-vip.hcl", rawExec)
-	}
-	s.startsNomad(nomadACL)
-	for _, b := range s.systems {
-		s.does(b, "chmod 700 /opt/nomad/data")
-	}
-	s.logsInToNomad(s.owner)
-	s.does(s.owner, s.releasedBlock(nomadGuide, "nomad job plan"))
-	s.placesAddresses()
-	return s
-}
+// namesTokenFile is how a configuration under Nomad names the host's token.
+const namesTokenFile = `consul { token_file = "` + tokenFile + `" }` + "\n"
 
-// optionsOfTheBlock returns the options that the shell block has given to "consul-vip job", with the token that it has created.
-func (s *releasedSite) optionsOfTheBlock() string {
+// refusedFor runs a deploy that must fail, and returns the options that it asks for.
+func (s *releasedSite) refusedFor(commands string) (drops []string) {
 	s.T.Helper()
-	accessor := regexp.MustCompile(`\nconsul-vip +client +\S+ +(\S+)`).FindStringSubmatch(s.does(s.owner, "nomad acl token list"))
-	s.NotNil(accessor, "the token of the block")
-	secret := regexp.MustCompile(`Secret ID += (\S+)`).FindStringSubmatch(s.does(s.owner, "nomad acl token info "+accessor[1]))
-	return "-env NOMAD_ADDR=http://127.0.0.1:4646 -env NOMAD_TOKEN=" + secret[1]
-}
-
-// jobPorts returns the address and the dynamic port of each agent.
-func (s *releasedSite) jobPorts() []string {
-	s.T.Helper()
-	const command, port = "nomad service info consul-vip", `10\.77\.0\.1\d:\d+`
-	s.Await(s.prints(s.owner, command, `(?s)(`+port+`.*){3}`))
-	return regexp.MustCompile(port).FindAllString(s.does(s.owner, command), -1)
-}
-
-// answers waits until the client gets a status for some paths at each of some addresses.
-func (s *releasedSite) answers(addresses []string, status int, paths ...string) {
-	s.T.Helper()
-	for _, address := range addresses {
-		for _, path := range paths {
-			s.Await(scene.Expect(fmt.Sprintf("%s%s to answer %d", address, path, status), func() error {
-				code, body, err := s.HTTP.AskAt(s.Client, address, path)
-				if err == nil && code != status {
-					err = fmt.Errorf("%d: %.200s", code, body)
-				}
-				return err
-			}))
-		}
-	}
+	out, err := s.shell(s.owner, "exec 2>&1\n"+commands)
+	s.Error(err, out)
+	return regexp.MustCompile(`-drop=\S*\w`).FindAllString(out, -1)
 }
 
 // jobMovesNothing requires that an event gives each host a new task, and that all addresses stay.
@@ -124,10 +68,8 @@ func (s *releasedSite) jobMovesNothing(event func()) {
 	s.T.Helper()
 	hold := s.cloudHold()
 	hooks := s.leavingHooks()
-	events := s.Addresses.Monitor(s.owner.Host)
 	began := time.Now()
 	s.tasks().stays(s.owner.Host, func() { s.replacesAll(event) })
-	s.Holds(scene.Removed(events, secondAddress, false))
 	if !s.Comes(scene.Soon, s.tasks().logs(s.holder.Host, began, sessionAdopted)) {
 		s.tasks().moved(s.holder.Host, began)
 	}
@@ -135,7 +77,8 @@ func (s *releasedSite) jobMovesNothing(event func()) {
 	s.Equal(hooks, s.leavingHooks())
 }
 
-// TestUpgradeStepsWithTheDeb upgrades hosts on which the packaged unit runs the agent, and which follow the recipe for egress.
+// TestUpgradeStepsWithTheDeb upgrades hosts on which systemd runs the agent, and goes back. The owner has a unit of its own, and the
+// spare host has a file that its agent has refused.
 func TestUpgradeStepsWithTheDeb(t *testing.T) {
 	t.Parallel()
 	needsDebian(t)
@@ -143,16 +86,22 @@ func TestUpgradeStepsWithTheDeb(t *testing.T) {
 }
 
 func upgradesWithTheDeb(t *testing.T) {
-	const egress = "recipes/egress.md"
-	s := newReleasedSite(t, "")
+	const (
+		ownUnit = "/etc/systemd/system/" + scene.Unit
+		before  = releasedAddresses + providerHook + chatHook
+		refusal = "refused its last reload"
+		members = asManager + "consul-vip members"
+	)
+	s := newReleasedSite(t)
+	s.owner.Does("cp", "/usr/lib/systemd/system/"+scene.Unit, ownUnit)
 	for _, b := range s.systems {
-		writeEtc(b, s.config)
+		writeEtc(b, before)
 		writeDropIns(b, map[string]string{"token.conf": "[Service]\nLoadCredential=token:" + tokenFile + "\nEnvironment=CONSUL_HTTP_TOKEN_FILE=%d/token\n"})
-		write(b, egressFiles[0], s.releasedBlock(egress, egressFiles[0]))
-		s.does(b, s.releasedBlock(egress, "systemctl enable nftables")+"systemctl daemon-reload; systemctl enable --now consul-vip")
+		s.does(b, "systemctl daemon-reload; systemctl enable --now consul-vip")
 	}
 	s.placesAddresses()
-	s.movesTheFailingAddress()
+	status := s.releasedStatusToken()
+	s.NoError(s.reloadsMistake(s.spare), "the last release's reload hides a refusal")
 	s.RestartClient()
 	s.Await(s.OwnedBy(s.owner.Host))
 	session := s.Store.Session()
@@ -161,54 +110,76 @@ func upgradesWithTheDeb(t *testing.T) {
 	hold := s.cloudHold()
 	hooks := s.leavingHooks()
 
-	s.preparesUpgrade()
-	s.reloadsAll()
+	s.Await(s.prints(s.owner, members, `\n`+s.spare.Host.Name+` .*`+refusal))
+	s.reloadsAll(before)
+	s.Await(s.prints(s.owner, members+" >members; ! grep '"+refusal+"' members", ""))
 	for _, b := range s.systems {
-		s.does(b, "./consul-vip validate /etc/consul-vip")
+		s.Contains(s.does(b, "./consul-vip validate /etc/consul-vip 2>&1"), "attach = true")
 		s.unitAdopts(b, func() { deb.install(b, "/new") })
-		s.Await(s.prints(b, asManager+"consul-vip members", `\n`+b.Host.Name+` +alive`))
+		s.Await(s.prints(b, members, `\n`+b.Host.Name+` +alive`))
 	}
 
-	s.addsStandby()
-	s.deletesOldTokens()
-	s.changesRouteHooks()
-	s.reloadsAll()
-	s.addsRoutes()
-	s.standbyRuns(0)
-	for _, b := range s.systems {
-		s.unitAdopts(b, b.Restart)
+	s.Error(s.reloadsMistake(s.spare), "the reload of the packaged unit")
+	s.NoError(s.reloadsMistake(s.owner), "the reload of a unit with the old line")
+	oldUnit := s.owner.Does("cat", ownUnit)
+	usesUnit := func(text string) {
+		write(s.owner, ownUnit, text)
+		s.owner.Does("systemctl", "daemon-reload")
 	}
-	s.standbyRuns(1)
+	usesUnit(strings.Replace(oldUnit, execReload.FindString(oldUnit), execReload.FindString(scene.ReadFile(t, "../..", "CHANGELOG.md")), 1))
+	s.Error(s.reloadsMistake(s.owner), "the reload of a unit with the changelog's line")
 
-	s.page = openPage(t, egress+"#3. Load them at each boot")
-	s.writes(egressFiles[1])
-	s.writes(egressFiles[2])
-	s.runs("systemctl daemon-reload", s.systems...)
+	s.reloadsAll(releasedAddresses + chatHook + attachingHook)
+	s.Await(s.prints(s.owner, status, "the quorum is unknown"))
+	s.does(s.owner, asManager+"consul acl policy update -name consul-vip-status -rules @"+statusPolicy)
+	s.Await(s.prints(s.owner, status+" >status; ! grep unknown status", ""))
+
+	s.reloadsAll(before)
+	usesUnit(oldUnit)
 	for _, b := range s.systems {
-		s.does(b, "sed -i /egress.nft/d /etc/nftables.conf; systemctl is-active egress")
-		s.Equal(1, strings.Count(b.Does("nft", "list", "ruleset"), "snat to 10.77.0.100"), "the rules on %s", b.Host.Name)
+		s.unitAdopts(b, func() { deb.install(b, "/old") })
 	}
 
 	talk()
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))
-	s.Holds(scene.Removed(events, secondAddress, false))
 	s.Traffic.Seen(s.owner.Host)
 	s.Traffic.NoLongGap()
 	s.Equal(hold, s.cloudHold(), "the hold of %s", cloudAddress)
 	s.Equal(hooks, s.leavingHooks())
-
-	s.routeStays()
-	s.onlyTheProviderDecides()
-	s.riseHolds()
 }
 
-// reloadsAll gives each host the configuration, and waits until its agent has applied it.
-func (s *releasedSite) reloadsAll() {
+// execReload finds the first such line of a unit, or the first that the changelog quotes.
+var execReload = regexp.MustCompile("ExecReload=[^ :`\n][^`\n]*")
+
+// statusPolicy is where the package installs the rules for a token that only reads.
+const statusPolicy = "/usr/share/doc/consul-vip/examples/status-policy.hcl"
+
+// releasedStatusToken creates a token with the installed statusPolicy. It returns a command that shows the bound address with that token.
+func (s *releasedSite) releasedStatusToken() (command string) {
+	s.T.Helper()
+	const secret = "57a70500-0000-4000-8000-000000000001"
+	s.does(s.owner, asManager+"consul acl policy create -name consul-vip-status -rules @"+statusPolicy+"\n"+
+		"consul acl token create -policy-name consul-vip-status -secret "+secret)
+	return fmt.Sprintf("consul-vip status -token=%s %s", secret, s.VIP)
+}
+
+// reloadsMistake gives a host a file that validate accepts and the agent refuses. It returns the error of systemctl reload.
+func (s *releasedSite) reloadsMistake(b *scene.System) error {
+	s.T.Helper()
+	refused := logsAgain(b, "configuration not reloaded")
+	writeEtc(b, scene.Block(mistyped))
+	_, err := s.shell(b, "systemctl reload consul-vip")
+	s.Await(refused)
+	return err
+}
+
+// reloadsAll gives each host a configuration, and waits until its agent has applied it.
+func (s *releasedSite) reloadsAll(hcl string) {
 	s.T.Helper()
 	for _, b := range s.systems {
 		reloaded := logsAgain(b, "configuration reloaded")
-		writeEtc(b, s.config)
+		writeEtc(b, hcl)
 		b.Does("systemctl", "reload", scene.Unit)
 		s.Await(reloaded)
 	}
@@ -232,99 +203,18 @@ func logsAgain(b *scene.System, text string) scene.Condition {
 	})
 }
 
-// movesTheFailingAddress takes the only step that moves an address: cloudAddress leaves the host whose provider fails.
-func (s *releasedSite) movesTheFailingAddress() {
-	s.T.Helper()
-	s.Await(s.prints(s.owner, asManager+"consul-vip status", "failing on "+s.spare.Host.Name))
-	s.Await(s.prints(s.owner, moveCommand(cloudAddress, s.holder), ""))
-	s.local[s.spare].setFailing(attachPath, false)
-	s.Pass(scene.Calm) // for the hooks of this move
-}
-
-// preparesUpgrade takes the other steps before the upgrade that do not depend on what runs the agents.
-func (s *releasedSite) preparesUpgrade() {
-	s.T.Helper()
-	s.edits(chatHook+providerHook, providerHook+chatHook)
-	s.edits(`"lost", `, "")
-	s.Holds(s.prints(s.spare, "consul-vip doctor -token-file="+tokenFile+" || true", "the token lacks a permission"))
-	s.createsTokens()
-	s.AwaitWithin(2*scene.Soon, checksAre(s.spare, map[string]bool{"registered": true}))
-	s.edits("/web\"\n", "/web\"\n  rise = 3\n")
-}
-
-func (s *releasedSite) addsStandby() {
-	s.T.Helper()
-	s.edits(`["released"]`, `["standby", "released"]`)
-}
-
-// deletesOldTokens runs the manual's block for each host, and requires that Consul knows the current tokens but not the old tokens.
-func (s *releasedSite) deletesOldTokens() {
-	s.T.Helper()
-	block := codeBlocks(s.T.T, "start/install.md#Delete old tokens")[0].text
-	for i, b := range s.systems {
-		s.administers(strings.Replace(block, "node=h1", "node="+b.Host.Name, 1))
-		s.Await(s.prints(b, "! consul acl token read -self -token="+s.oldTokens[i]+" 2>&1", "ACL not found"))
-		s.hasToken(b, tokenFile)
-	}
-}
-
-// changesRouteHooks gives both hooks for the route the command of the current guide.
-func (s *releasedSite) changesRouteHooks() {
-	s.T.Helper()
-	s.edits(s.routeHooks(s.releasedBlock(routesPage, `"replace"`)), s.routeHooks(codeBlocks(s.T.T, routesPage+"#Routes")[0].text+"\n"))
-}
-
-// addsRoutes runs the guide's command on the owner for both addresses. The released hooks have left the route of only one address.
-func (s *releasedSite) addsRoutes() {
-	s.T.Helper()
-	command := codeBlocks(s.T.T, routesPage+"#Routes")[1].text + " 2>&1 || true\n"
-	out := s.does(s.owner, command+strings.Replace(command, s.VIP.String(), secondAddress.String(), 1))
-	s.Equal("RTNETLINK answers: File exists\n", out)
-}
-
-// routeStays moves secondAddress away and back, and requires that the owner keeps the route of its other address meanwhile.
-// The first round needs the route that was added by hand, and the second round needs the new hook.
-func (s *releasedSite) routeStays() {
-	s.T.Helper()
-	for range 2 {
-		s.does(s.owner, moveCommand(secondAddress, s.holder))
-		s.Holds(s.routesFrom(s.owner, s.VIP))
-		s.Await(s.routesFrom(s.holder, secondAddress))
-		s.does(s.owner, moveCommand(secondAddress, s.owner))
-		s.Await(s.routesFrom(s.owner, secondAddress))
-	}
-}
-
-// onlyTheProviderDecides requires that a host keeps the cloud's address although its chat fails, and gives it up if its provider fails.
+// onlyTheProviderDecides requires that the cloud's address works on a host whose chat fails, although the chat's hook stands first.
 func (s *releasedSite) onlyTheProviderDecides() {
 	s.T.Helper()
-	s.local[s.spare].setFailing("/chat", true)
-	s.does(s.owner, moveCommand(cloudAddress, s.spare))
-	hold := s.cloudHold()
-	tried := s.local[s.spare].count("/chat")
-	s.Await(scene.Expect("four more failures of the chat's hook", func() error { // as many would end the turn of the hook that attaches
-		if runs := s.local[s.spare].count("/chat") - tried; runs < 4 {
-			return fmt.Errorf("%d", runs)
+	local := s.local[s.spare]
+	local.fail("/chat")
+	chats := local.count("/chat")
+	s.does(s.owner, moveCommand(cloudAddress, s.spare)) // which fails if the hook that decides fails
+	s.Await(scene.Expect("the chat's hook to run", func() error {
+		if local.count("/chat") == chats {
+			return errors.New("no request")
 		}
 		return nil
 	}))
-	s.Equal(hold, s.cloudHold(), "the hold of %s", cloudAddress)
-	s.does(s.owner, asManager+"consul-vip status")
-
-	s.local[s.holder].setFailing(attachPath, true)
-	out, err := s.shell(s.owner, moveCommand(cloudAddress, s.holder)+" 2>&1")
-	s.Error(err, out)
-	s.Contains(out, "hook provider: exit status 22")
-	s.Await(s.prints(s.owner, asManager+"consul-vip status", cloudAddress.String()+` +held +h[13] `))
-}
-
-// riseHolds requires that a host whose web server is back needs three runs of the check, as it did before the upgrade.
-func (s *releasedSite) riseHolds() {
-	s.T.Helper()
-	web := s.local[s.spare]
-	web.setFailing("/web", true)
-	s.Await(checksAre(s.spare, map[string]bool{"web": false}))
-	before := web.setFailing("/web", false)
-	s.Await(checksAre(s.spare, map[string]bool{"web": true}))
-	s.GreaterOrEqual(web.count("/web")-before, 3, "the requests until the host was fit")
+	s.Regexp(cloudAddress.String()+` +held +`+s.spare.Host.Name, s.does(s.owner, asManager+"consul-vip status"))
 }
