@@ -73,9 +73,9 @@ func TestAStolenLockDoesNotCountAsLost(t *testing.T) {
 				assert.Contains(t, b.consul.Sessions(), session, "it is not asked about")
 				h = b.hold()
 				synctest.Wait()
-				assert.Equal(t, 1101, b.priority("h1"))
+				assert.Equal(t, kv.Rank{Priority: 100, Last: true}, b.rank("h1"))
 				synctest.Sleep(firstPenalty)
-				assert.Equal(t, 100, b.priority("h1"))
+				assert.Equal(t, kv.Rank{Priority: 100}, b.rank("h1"))
 				h.cancel(nil)
 				<-h.result
 			})
@@ -171,7 +171,7 @@ func TestTheVictimOfAStealRanksLast(t *testing.T) {
 		c.owner.ends(Taken)
 		c.owner = c.h1.hold()
 		synctest.Wait()
-		assert.Equal(t, 1101, c.h1.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100, Last: true}, c.h1.rank("h1"))
 		assert.Equal(t, 1, strings.Count(out.String(), "ranking last"))
 
 		c.h1.finds(ours, "h2")
@@ -190,11 +190,11 @@ func TestTheVictimOfAStealRanksLast(t *testing.T) {
 		// The victim is the only candidate.
 		c.last.stops("stopped")
 		c.owner.acquired()
-		assert.Equal(t, 1101, c.h1.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100, Last: true}, c.h1.rank("h1"))
 		c.last = c.h3.holdLock(lesser)
 
 		synctest.Sleep(time.Until(began.Add(10*time.Second + gather)))
-		assert.Equal(t, 100, c.h1.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100}, c.h1.rank("h1"))
 		assert.Equal(t, 1, strings.Count(out.String(), "ranking by priority again"))
 		_ = c.owner.release("done")
 	})
@@ -236,18 +236,18 @@ func TestAFlappingLinkRanksLast(t *testing.T) {
 			b.contenders[vip].Set(ours.Terms)
 		}
 		flap(c.h2)
-		assert.Equal(t, 100, c.h1.priority("h2"))
+		assert.Equal(t, kv.Rank{Priority: 100}, c.h1.rank("h2"))
 		flap(c.h1)
 		c.owner.stops("the link is down")
 		c.second.acquired()
 		c.owner = c.h1.hold()
 		for range 5 {
 			synctest.Sleep(firstPenalty / 2)
-			assert.Equal(t, 1101, c.h1.priority("h1"))
+			assert.Equal(t, kv.Rank{Priority: 100, Last: true}, c.h1.rank("h1"))
 			flap(c.h1)
 		}
 		synctest.Sleep(firstPenalty)
-		assert.Equal(t, 100, c.h1.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100}, c.h1.rank("h1"))
 		_ = c.owner.release("done")
 	})
 }
@@ -258,10 +258,10 @@ func TestAFlappingServiceRanksLast(t *testing.T) {
 		flapping.Flapping = true
 		c.h1.contenders[vip].Set(flapping.Terms)
 		synctest.Sleep(time.Second)
-		assert.Equal(t, 1101, c.h2.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100, Last: true}, c.h2.rank("h1"))
 		c.h1.contenders[vip].Set(ours.Terms)
 		synctest.Sleep(time.Second)
-		assert.Equal(t, 100, c.h2.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100}, c.h2.rank("h1"))
 	})
 }
 
@@ -325,11 +325,10 @@ func TestAVictimThatHadGivenUp(t *testing.T) {
 func TestPenaltySparesOnlyAGroupUntilTheNextFailure(t *testing.T) {
 	var s penalty
 	ranksLast := func(name string) bool {
-		m := kv.Member{VIPs: map[string]int{"inner": 1, "web": 1}, Groups: map[string][]string{"router": {"inner", "ineligible"}}}
+		m := kv.Member{VIPs: map[string]kv.Rank{"inner": {Priority: 1}, "web": {Priority: 1}}, Groups: map[string][]string{"router": {"inner", "ineligible"}}}
 		s.applyTo(m)
 		assert.NotContains(t, m.VIPs, "ineligible")
-		_, last := m.Priority(name)
-		return last
+		return m.VIPs[name].Last
 	}
 	s.begin(0)
 	s.spared = []string{"router"}

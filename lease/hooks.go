@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/consul-vip/consul-vip/internal/lib/printable"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // BrokenHook is a hook whose program cannot run on this host.
@@ -22,7 +23,7 @@ func (p *Process) SetBrokenHooks(hooks []BrokenHook) {
 
 // hooksConcerning returns the reasons of the hooks that run for any of a member's locks, by name. The texts are exactly as they
 // will be read back from Consul, or else the member key would never seem up to date.
-func hooksConcerning(hooks []BrokenHook, locks map[string]int) map[string]string {
+func hooksConcerning(hooks []BrokenHook, locks map[string]kv.Rank) map[string]string {
 	listed := func(name string) bool {
 		_, ok := locks[name]
 		return ok

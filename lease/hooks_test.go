@@ -5,13 +5,15 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func TestHooksConcerning(t *testing.T) {
 	hooks := []BrokenHook{{Name: "all", Reason: "x"}, {Name: "some", Reason: "y", Locks: []string{"a", "b"}}}
 	assert.Empty(t, hooksConcerning(hooks, nil))
-	assert.Equal(t, map[string]string{"all": "x"}, hooksConcerning(hooks, map[string]int{"c": 1}))
-	assert.Equal(t, map[string]string{"all": "x", "some": "y"}, hooksConcerning(hooks, map[string]int{"b": 0}))
+	assert.Equal(t, map[string]string{"all": "x"}, hooksConcerning(hooks, map[string]kv.Rank{"c": {}}))
+	assert.Equal(t, map[string]string{"all": "x", "some": "y"}, hooksConcerning(hooks, map[string]kv.Rank{"b": {}}))
 }
 
 func TestMemberKeyHasBrokenHooks(t *testing.T) {

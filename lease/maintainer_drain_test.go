@@ -35,7 +35,7 @@ func TestDrain(t *testing.T) {
 		require.NotEqual(t, Transferred, next.ended.Kind)
 		synctest.Sleep(time.Minute)
 		require.Empty(t, h.held)
-		assert.Equal(t, 100, b.priority("h1"))
+		assert.Equal(t, kv.Rank{Priority: 100}, b.rank("h1"))
 
 		b.undrain("h1")
 		undrained := time.Now()

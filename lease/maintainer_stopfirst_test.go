@@ -69,7 +69,7 @@ func besideSilentHost(t *testing.T, test func(b *instance, h *holdCall, join fun
 		h.acquired()
 		join := func(node string, priority int) {
 			b.consul.Begin("of-"+node, sessionName)
-			b.consul.Put("p/.members/"+node, string(kv.Member{Node: node, VIPs: map[string]int{vip: priority}}.Encode()), "of-"+node)
+			b.consul.Put("p/.members/"+node, string(kv.Member{Node: node, VIPs: map[string]kv.Rank{vip: {Priority: priority}}}.Encode()), "of-"+node)
 			synctest.Sleep(time.Second)
 		}
 		join("h9", 1)

@@ -265,7 +265,7 @@ func withDeadSuccessor(b *instance, leave func(stop func()), meanwhile func()) {
 	defer stop()
 	end := holdWhile(ctx, b.contender(ours), func(ctx context.Context, h *Hold) Result {
 		h.Bound(0)
-		member := kv.Member{Node: "h2", Session: "s2", VIPs: map[string]int{ours.Name: 100}}
+		member := kv.Member{Node: "h2", Session: "s2", VIPs: map[string]kv.Rank{ours.Name: {Priority: 100}}}
 		b.consul.Put("p/.members/h2", string(member.Encode()), "s2")
 		time.Sleep(time.Second)
 		leave(stop)

@@ -44,7 +44,7 @@ func succeeding(t *testing.T, change func(*leftovers), test func(b *instance, in
 		synctest.Sleep(time.Second)
 		session, err := c.CreateSession(t.Context(), sessionName, "s-h1", e.ttl)
 		require.NoError(t, err)
-		e.member.Node, e.member.Session, e.member.VIPs, e.record.Session = "h1", session, map[string]int{vip: 100}, cmp.Or(e.record.Session, session)
+		e.member.Node, e.member.Session, e.member.VIPs, e.record.Session = "h1", session, map[string]kv.Rank{vip: {Priority: 100}}, cmp.Or(e.record.Session, session)
 		_, err = c.Commit(t.Context(), consul.Enroll("p/.members/h1", e.member.Encode(), session), consul.Acquire(lockKey, e.record.Encode(), session))
 		require.NoError(t, err)
 		if e.warning {
@@ -193,7 +193,7 @@ func TestAnnounceRestart(t *testing.T) {
 		require.NoError(t, b.process.AnnounceRestart(b.t.Context(), true))
 		m := b.ownKey()
 		require.True(t, m.Restarts)
-		require.Equal(t, map[string]int{vip: 100}, m.VIPs, "no other lock may be handed to it")
+		require.Equal(t, map[string]kv.Rank{vip: {Priority: 100}}, m.VIPs, "no other lock may be handed to it")
 		require.Empty(t, b.record().Before, "the next process could not continue the hold")
 		h.stops("done")
 	})

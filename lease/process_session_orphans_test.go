@@ -136,7 +136,7 @@ func TestWhatDelaysForgettingAMember(t *testing.T) {
 }
 
 func TestAFormerMemberIsLeftToItsSegment(t *testing.T) {
-	with := func(lock string) kv.Member { return kv.Member{VIPs: map[string]int{lock: 100}} }
+	with := func(lock string) kv.Member { return kv.Member{VIPs: map[string]kv.Rank{lock: {Priority: 100}}} }
 	s := &kv.State{Members: map[string]kv.Member{"h1": with("a"), "h2": with("b")}}
 	assert.True(t, wouldHear(s, "h1", with("a")))
 	assert.False(t, wouldHear(s, "h1", with("b")))

@@ -313,7 +313,7 @@ func (c *chain) members() *kv.State {
 	var pairs api.KVPairs
 	for range 2 {
 		node := c.other("").Node
-		member := kv.Member{Node: node, VIPs: map[string]int{vip: 100}}
+		member := kv.Member{Node: node, VIPs: map[string]kv.Rank{vip: {Priority: 100}}}
 		pairs = append(pairs, &api.KVPair{Key: "p/.members/" + node, Value: member.Encode(), Session: node})
 	}
 	return kv.Next(nil, kv.NewKeys("p"), kv.List{Pairs: pairs, Index: c.index})

@@ -94,7 +94,7 @@ func TestAServingProcessTakesTheLockFirst(t *testing.T) {
 func TestWhoGetsTheLockOfAnUnboundHolder(t *testing.T) {
 	bubble(t, func(b *instance) {
 		b.holdLock(ours).acquired()
-		v := observed{State: &kv.State{Members: map[string]kv.Member{"h2": {Session: "s", VIPs: map[string]int{vip: 100}}}}}
+		v := observed{State: &kv.State{Members: map[string]kv.Member{"h2": {Session: "s", VIPs: map[string]kv.Rank{vip: {Priority: 100}}}}}}
 		for reason, want := range map[error]bool{kv.ErrServed: false, kv.ErrUnfit: true} {
 			h := &Hold{process: b.process, acquired: Acquisition{Previous: kv.Record{State: kv.RecordHandover, From: "h1", Hops: 1}}}
 			h.acquired.Previous.Explain(reason)

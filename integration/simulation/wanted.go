@@ -73,7 +73,7 @@ func (c *cluster) wrongMember(h *host, m kv.Member, excused func(netip.Addr) boo
 		holds := c.ledger.lock(c.keys.Lock(name)).Session == m.Session
 		fit := h.isFit(v)
 		may := fit || v.WhenNoneFit != config.NoneFitRelease
-		priority, _ := m.Priority(name)
+		priority := m.VIPs[name].Priority
 		wanted := min(max(v.Priority+h.process.offset, 0), kv.MaxPriority)
 		switch {
 		case contends != (may || holds) && !excused(v.Addr()):
@@ -204,11 +204,11 @@ func (c *cluster) wrongRank(addr netip.Addr, owner *host, w wanted, members map[
 	c.mu.Lock()
 	v, _ := owner.vip(addr)
 	c.mu.Unlock()
-	if c.theme != followedFaults || v.PreemptDelay == 0 || !slices.Contains(w.willing, owner) || members[owner.name].VIPs[addr.String()] > kv.MaxPriority {
+	if c.theme != followedFaults || v.PreemptDelay == 0 || !slices.Contains(w.willing, owner) || members[owner.name].VIPs[addr.String()].Demoted() {
 		return ""
 	}
 	for _, h := range w.willing {
-		better := members[h.name].VIPs[addr.String()] < members[owner.name].VIPs[addr.String()]
+		better := members[h.name].VIPs[addr.String()].Compare(members[owner.name].VIPs[addr.String()]) < 0
 		if better && !c.excusedBy(groupNotPreempted, addr, v.Group != "" && c.nuisances.has(unservable)) {
 			return fmt.Sprintf("%s has %s, and %s is better placed", owner.name, addr, h.name)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 func loads(cfg *config.Config) func() (*config.Config, error) {
@@ -45,7 +46,7 @@ func TestReloaderTellsTheResult(t *testing.T) {
 		synctest.Wait()
 		s, err := r.Standing(context.Background())
 		require.NoError(t, err)
-		assert.Equal(t, map[string]int{"10.0.0.2": 100, "10.0.0.3": 100}, s.Member.VIPs)
+		assert.Equal(t, map[string]kv.Rank{"10.0.0.2": {Priority: 100}, "10.0.0.3": {Priority: 100}}, s.Member.VIPs)
 	})
 }
 

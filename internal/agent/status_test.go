@@ -306,7 +306,7 @@ func TestCounters(t *testing.T) {
 func TestStatusWithoutASession(t *testing.T) {
 	runFakeHost(t, fixture.Config(t, "", "10.0.0.1"), nil, func(h *fakeHost) {
 		contested := kv.Record{State: kv.RecordContested, Contested: &kv.Contested{MAC: "02:00:00:00:00:99"}}
-		member := kv.Member{Node: h.Node(), Session: "s1", VIPs: map[string]int{"10.0.0.1": 100}}
+		member := kv.Member{Node: h.Node(), Session: "s1", VIPs: map[string]kv.Rank{"10.0.0.1": {Priority: 100}}}
 		h.setKeys(fixture.KeysWith(map[string][2]string{
 			"p/10.0.0.1/.lock": {string(contested.Encode())}, "p/.members/" + h.Node(): {string(member.Encode()), "s1"},
 		}), nil)

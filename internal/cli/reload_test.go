@@ -115,7 +115,7 @@ func TestAwaitVerdict(t *testing.T) {
 
 func TestNewlyGranted(t *testing.T) {
 	now := kv.Member{Services: map[string][]string{"shop": {"old", "told", "y"}, "blog": {"x"}}}
-	assert.Equal(t, []string{"x", "y"}, newlyGranted(kv.Member{VIPs: map[string]int{"old": 1}}, now, []string{"told"}))
+	assert.Equal(t, []string{"x", "y"}, newlyGranted(kv.Member{VIPs: map[string]kv.Rank{"old": {Priority: 1}}}, now, []string{"told"}))
 }
 
 func TestReviewChange(t *testing.T) {

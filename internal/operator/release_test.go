@@ -21,7 +21,7 @@ func TestReleaseWithoutAFitSuccessor(t *testing.T) {
 		f.join("h1")
 		f.hold("h1")
 		f.Begin("of-h2", "consul-vip")
-		m := kv.Member{Node: "h2", VIPs: map[string]int{vip: 100}, Unfit: map[string][]string{}}
+		m := kv.Member{Node: "h2", VIPs: map[string]kv.Rank{vip: {Priority: 100}}, Unfit: map[string][]string{}}
 		m.MarkUnfit(vip, "no disk")
 		f.Put("p/.members/h2", string(m.Encode()), "of-h2")
 		_, err := o.Release(ctx, vip)
@@ -35,7 +35,7 @@ func TestReleaseToAWarning(t *testing.T) {
 		f.join("h1")
 		f.hold("h1")
 		f.Begin("of-h2", "consul-vip")
-		m := kv.Member{Node: "h2", VIPs: map[string]int{vip: 100}}
+		m := kv.Member{Node: "h2", VIPs: map[string]kv.Rank{vip: {Priority: 100}}}
 		m.MarkWarning(vip, "up is warning")
 		f.Put("p/.members/h2", string(m.Encode()), "of-h2")
 		_, err := o.Release(ctx, vip)

@@ -180,9 +180,9 @@ func status(s *kv.State, name string) Status {
 	}
 	for _, node := range s.Contenders(name) {
 		m := s.Members[node]
-		priority, last := m.Priority(name)
+		rank := m.VIPs[name]
 		st.Members = append(st.Members, MemberStatus{
-			Node: node, Priority: priority, Drained: s.Drained(node), Session: m.Session, RanksLast: last,
+			Node: node, Priority: rank.Priority, Drained: s.Drained(node), Session: m.Session, RanksLast: rank.Last,
 			Warning: s.WhyWarning(name, node), Flapping: slices.Contains(m.Flapping, name), Unfit: s.WhyUnfit(name, node),
 		})
 	}

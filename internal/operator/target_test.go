@@ -16,9 +16,9 @@ const sibling = "fd77::100"
 
 // joinWeb makes an agent a member with the group "web", of which it can take these addresses.
 func (f cluster) joinWeb(node string, vips ...string) {
-	m := kv.Member{VIPs: map[string]int{}, Groups: map[string][]string{"web": {vip, sibling}}}
+	m := kv.Member{VIPs: map[string]kv.Rank{}, Groups: map[string][]string{"web": {vip, sibling}}}
 	for _, name := range vips {
-		m.VIPs[name] = 100
+		m.VIPs[name] = kv.Rank{Priority: 100}
 	}
 	f.Put("p/.members/"+node, string(m.Encode()), "of-"+node)
 }

@@ -36,7 +36,7 @@ func newCluster(vip string) *cluster {
 	}
 	for n := 1; n <= 3; n++ {
 		c.members[n] = &kv.Member{
-			Node: fmt.Sprint("h", n), Session: fmt.Sprint("s", n), VIPs: map[string]int{vip: 100}, Unfit: map[string][]string{},
+			Node: fmt.Sprint("h", n), Session: fmt.Sprint("s", n), VIPs: map[string]kv.Rank{vip: {Priority: 100}}, Unfit: map[string][]string{},
 			Agent: kv.ConsulAgent{Address: hostsOf(n)[0].String() + ":8301"},
 			Links: []kv.DescribedLink{{
 				MACs: []string{fmt.Sprint("02:00:00:00:00:1", n)}, Addrs: prefixes(fmt.Sprintf("10.0.0.1%d/24", n)),

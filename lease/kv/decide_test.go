@@ -103,7 +103,7 @@ func TestTransfer(t *testing.T) {
 // h1 holds a, b and c, which is more than its share. It cannot take x.
 func TestRetryPreemptsNothingAmongEquals(t *testing.T) {
 	h1 := func(kind Kind) keys {
-		m := Member{VIPs: abc(5), Ineligible: map[string][]string{"why": {"x"}}, Meanings: map[string]Meaning{"why": {Kind: kind}}}
+		m := Member{VIPs: ranks(abc(5)), Ineligible: map[string][]string{"why": {"x"}}, Meanings: map[string]Meaning{"why": {Kind: kind}}}
 		return merged(keys{".members/h1": string(m.Encode()) + "@s-h1"}, holding("h1", "", "a", "b", "c"))
 	}
 	wantsX := func(p int) keys { return defining("h2", map[string]int{"a": p, "b": p, "c": p, "x": p}, nil) }

@@ -20,7 +20,16 @@ func member(node string, vips map[string]int) keys {
 }
 
 func defining(node string, vips map[string]int, groups map[string][]string) keys {
-	return keys{".members/" + node: string(Member{VIPs: vips, Groups: groups}.Encode()) + "@s-" + node}
+	return keys{".members/" + node: string(Member{VIPs: ranks(vips), Groups: groups}.Encode()) + "@s-" + node}
+}
+
+// ranks reads the numbers that a member key has for its locks.
+func ranks(numbers map[string]int) map[string]Rank {
+	all := map[string]Rank{}
+	for name, number := range numbers {
+		all[name] = rankOf(number)
+	}
+	return all
 }
 
 func abc(priority int) map[string]int {
@@ -113,7 +122,7 @@ func TestLineForALockOfAGroup(t *testing.T) {
 		"also before the holder":      {merged(noC("h1", 1), holding("h1", "", "b")), "a", "h2 h3 h1"},
 		"only those that contend":     {noC("h1", 1), "c", "h2 h3"},
 		"a link that is down for all": {merged(noC("h1", 1), noC("h2", 2), noC("h3", 3)), "a", "h1 h2 h3"},
-		"fit before complete":         {merged(member("h1", abc(1+unfitRank)), noC("h2", 2)), "a", "h3 h2 h1"},
+		"fit before complete":         {merged(member("h1", abc(1+faultyWeight)), noC("h2", 2)), "a", "h3 h2 h1"},
 		"a drained holder":            {merged(holding("h3", "", "a"), keys{".drain/h3": ""}), "c", "h1 h2"},
 		"the pin of another lock":     {keys{"a/pin": "h3"}, "c", "h3"},
 		"its own pin":                 {keys{"a/pin": "h3", "c/pin": "h2"}, "c", "h2"},
@@ -153,10 +162,10 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 		"another only tries it":        {keys: merged(lacksC, tries), preempt: preempt},
 		"another serves a part":        {merged(lacksC, holding("h1", "", "a")), 0, "h1", errPartial, gatherDelay},
 		"nobody is to serve the other": {merged(lacksC, keys{"c/pin": "-"}), 0, "h1", errPartial, gatherDelay},
-		"one was stolen":               {merged(member("h2", abc(2+lastRank)), holding("h2", "", "a"), holding("h3", "h2", "c")), 0, "h3", ErrApart, 0},
-		"penalized, but together":      {keys: member("h2", abc(2+lastRank)), preempt: preempt},
+		"one was stolen":               {merged(member("h2", abc(2+lastWeight)), holding("h2", "", "a"), holding("h3", "h2", "c")), 0, "h3", ErrApart, 0},
+		"penalized, but together":      {keys: member("h2", abc(2+lastWeight)), preempt: preempt},
 		"flapping, and the rest comes": {merged(flaps, holding("h3", "h2", "a", "c")), 0, "h3", ErrApart, gatherDelay},
-		"not fit":                      {member("h2", abc(2+unfitRank)), 0, "h1", ErrUnfit, 0},
+		"not fit":                      {member("h2", abc(2+faultyWeight)), 0, "h1", ErrUnfit, 0},
 		"another lock is pinned":       {keys{"c/pin": "h3"}, 0, "h3", ErrPinned, 0},
 		"another lock is to go":        {merged(holding("h2", "", "a"), keys{"a/release": "h2"}), 0, "h1", ErrRequested, 0},
 		"another lock is to move":      {merged(holding("h2", "", "a"), keys{"a/release": "h2 to h3"}), 0, "h3", ErrMoved, 0},
@@ -175,7 +184,7 @@ func TestTransferOfALockOfAGroup(t *testing.T) {
 // The drained h1 holds a and b. The result names the successor of each.
 func TestDrainKeepsAGroupWhole(t *testing.T) {
 	type vips = map[string]int
-	const unfit = 1 + unfitRank
+	const unfit = 1 + faultyWeight
 	for name, test := range map[string]struct {
 		keys keys
 		want [2]string
@@ -210,12 +219,12 @@ func TestGroupsComeToRest(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		k, whole := keys{}, false
 		for _, node := range threeNodes {
-			vips, priority, flaws := map[string]int{}, r.IntN(2)+lastRank*btoi(r.IntN(5) == 0), 0
+			vips, priority, flaws := map[string]int{}, r.IntN(2)+lastWeight*btoi(r.IntN(5) == 0), 0
 			for _, lock := range locks {
 				tierReason := max(r.IntN(6)-3, 0) // 1: unfit, 2: ineligible
 				flaws += tierReason
 				if tierReason < 2 {
-					vips[lock] = priority + tierReason*unfitRank
+					vips[lock] = priority + tierReason*faultyWeight
 				}
 			}
 			k, whole = merged(k, member(node, vips)), whole || flaws == 0

@@ -14,23 +14,23 @@ func TestMemberAsJSON(t *testing.T) {
 		json   string
 	}{
 		"plain": {
-			Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 100}, Version: "v"},
+			Member{Node: "h1", Session: "s1", VIPs: map[string]Rank{"a": {Priority: 100}}, Version: "v"},
 			`{"node":"h1","session":"s1","vips":{"a":100},"version":"v"}`,
 		},
 		"ineligible": {
-			Member{Node: "h1", Session: "s1", VIPs: map[string]int{}, Ineligible: map[string][]string{"no": {"a"}}},
+			Member{Node: "h1", Session: "s1", VIPs: map[string]Rank{}, Ineligible: map[string][]string{"no": {"a"}}},
 			`{"node":"h1","session":"s1","vips":{},"ineligible":{"no":["a"]}}`,
 		},
 		"not fit": {
-			Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 2102}, Unfit: map[string][]string{"no disk": {"a"}}},
+			Member{Node: "h1", Session: "s1", VIPs: map[string]Rank{"a": {Priority: 100, Faulty: true}}, Unfit: map[string][]string{"no disk": {"a"}}},
 			`{"node":"h1","session":"s1","vips":{"a":2102},"unfit":{"no disk":["a"]}}`,
 		},
 		"failing": {
-			Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 100}, Failing: map[string][]string{"hook x: status 429": {"a"}}},
+			Member{Node: "h1", Session: "s1", VIPs: map[string]Rank{"a": {Priority: 100}}, Failing: map[string][]string{"hook x: status 429": {"a"}}},
 			`{"node":"h1","session":"s1","vips":{"a":100},"failing":{"hook x: status 429":["a"]}}`,
 		},
 		"described": {
-			Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 100}, Links: []DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:01"}}}},
+			Member{Node: "h1", Session: "s1", VIPs: map[string]Rank{"a": {Priority: 100}}, Links: []DescribedLink{{Interface: "eth0", MACs: []string{"02:00:00:00:00:01"}}}},
 			`{"node":"h1","session":"s1","vips":{"a":100},"links":[{"interface":"eth0","macs":["02:00:00:00:00:01"]}]}`,
 		},
 	} {
@@ -54,7 +54,7 @@ func TestMemberAsJSON(t *testing.T) {
 // A member key without a description must decode to what was written. Otherwise the member would rewrite its key for ever.
 func TestMemberDescribesNothing(t *testing.T) {
 	owner := Description{Links: []DescribedLink{}}
-	written := Member{Node: "h1", Session: "s1", VIPs: map[string]int{"a": 100}, Description: owner}
+	written := Member{Node: "h1", Session: "s1", VIPs: map[string]Rank{"a": {Priority: 100}}, Description: owner}
 	var read Member
 	require.NoError(t, json.Unmarshal(written.Encode(), &read))
 	assert.True(t, read.Same(written))
@@ -64,9 +64,9 @@ func TestMemberDescribesNothing(t *testing.T) {
 func TestUnfit(t *testing.T) {
 	for _, priority := range []int{0, 100, MaxPriority} {
 		for _, last := range []bool{false, true} {
-			fit := Member{VIPs: map[string]int{"a": MaxPriority}}
+			fit := Member{VIPs: map[string]Rank{"a": {Priority: MaxPriority}}}
 			fit.RankLast()
-			m := Member{VIPs: map[string]int{"a": priority}, Unfit: map[string][]string{}}
+			m := Member{VIPs: map[string]Rank{"a": {Priority: priority}}, Unfit: map[string][]string{}}
 			assert.False(t, m.IsUnfit("a"))
 			m.MarkUnfit("a", "no disk")
 			if last {
@@ -74,10 +74,8 @@ func TestUnfit(t *testing.T) {
 			}
 			assert.True(t, m.IsUnfit("a"))
 			assert.False(t, fit.IsUnfit("a"))
-			assert.Greater(t, m.VIPs["a"], fit.VIPs["a"])
-			got, ranksLast := m.Priority("a")
-			assert.Equal(t, priority, got)
-			assert.Equal(t, last, ranksLast)
+			assert.Positive(t, m.VIPs["a"].Compare(fit.VIPs["a"]))
+			assert.Equal(t, Rank{Priority: priority, Last: last, Faulty: true}, m.VIPs["a"])
 			assert.Equal(t, map[string][]string{"no disk": {"a"}}, m.Unfit)
 		}
 	}
@@ -86,15 +84,9 @@ func TestUnfit(t *testing.T) {
 // A member that ranks last comes after every other one.
 func TestRankLast(t *testing.T) {
 	for _, priority := range []int{0, 100, MaxPriority} {
-		m := Member{VIPs: map[string]int{"a": priority}}
-		got, last := m.Priority("a")
-		assert.Equal(t, priority, got)
-		assert.False(t, last)
+		m := Member{VIPs: map[string]Rank{"a": {Priority: priority}}}
 		m.RankLast()
-		assert.Greater(t, m.VIPs["a"], MaxPriority)
-		got, last = m.Priority("a")
-		assert.Equal(t, priority, got)
-		assert.True(t, last)
+		assert.Equal(t, Rank{Priority: priority, Last: true}, m.VIPs["a"])
 	}
 	served := served.with(keys{".members/h2": `{"vips":{"a":1002}}@s2`}).state()
 	assert.Equal(t, "members: h1 (owner), h2 (ranks last: its host did not answer)", served.ContendersText("a"))
@@ -105,9 +97,9 @@ func TestRankLast(t *testing.T) {
 
 func TestAFlappingMemberStaysFit(t *testing.T) {
 	for _, priority := range []int{0, 100, MaxPriority} {
-		m := Member{VIPs: map[string]int{"a": priority, "b": priority}}
+		m := Member{VIPs: map[string]Rank{"a": {Priority: priority}, "b": {Priority: priority}}}
 		m.MarkFlapping("a")
-		assert.Equal(t, Member{VIPs: map[string]int{"a": priority + lastRank, "b": priority}, Flapping: []string{"a"}}, m)
+		assert.Equal(t, Member{VIPs: map[string]Rank{"a": {Priority: priority, Last: true}, "b": {Priority: priority}}, Flapping: []string{"a"}}, m)
 		m.RankLast()
 		assert.Equal(t, m.VIPs["b"], m.VIPs["a"], "two reasons to rank last do not add up")
 		assert.False(t, m.IsUnfit("a"))

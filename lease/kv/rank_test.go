@@ -24,7 +24,7 @@ func contended(n int, nodes []string, held map[string]string, drained ...string)
 		}
 	}
 	for _, node := range nodes {
-		pairs = append(pairs, &api.KVPair{Key: "p/.members/" + node, Value: Member{Node: node, VIPs: vips}.Encode(), Session: "s-" + node})
+		pairs = append(pairs, &api.KVPair{Key: "p/.members/" + node, Value: Member{Node: node, VIPs: ranks(vips)}.Encode(), Session: "s-" + node})
 	}
 	for _, node := range drained {
 		pairs = append(pairs, &api.KVPair{Key: "p/.drain/" + node})
@@ -124,8 +124,8 @@ func TestDrainedNodesHaveNoPositionAndNoShare(t *testing.T) {
 
 func TestPriorityComesBeforeSpread(t *testing.T) {
 	s := newState(NewKeys("p"), api.KVPairs{
-		{Key: "p/.members/h1", Session: "s-h1", Value: Member{VIPs: map[string]int{"a": 100, "b": 100}}.Encode()},
-		{Key: "p/.members/h2", Session: "s-h2", Value: Member{VIPs: map[string]int{"a": 200, "b": 200}}.Encode()},
+		{Key: "p/.members/h1", Session: "s-h1", Value: Member{VIPs: map[string]Rank{"a": {Priority: 100}, "b": {Priority: 100}}}.Encode()},
+		{Key: "p/.members/h2", Session: "s-h2", Value: Member{VIPs: map[string]Rank{"a": {Priority: 200}, "b": {Priority: 200}}}.Encode()},
 	}, 1)
 	assert.Equal(t, map[string]int{"h1": 2}, best(sorted(s.rankings.free()), nil))
 	assert.Equal(t, 1, s.Position("a", "h2"))
@@ -157,8 +157,8 @@ func TestSurvivor(t *testing.T) {
 func TestBestPlacedIgnoresThePin(t *testing.T) {
 	s := newState(NewKeys("p"), api.KVPairs{
 		{Key: "p/a/pin", Value: []byte("h2")},
-		{Key: "p/.members/h1", Session: "s-h1", Value: Member{VIPs: map[string]int{"a": 100}}.Encode()},
-		{Key: "p/.members/h2", Session: "s-h2", Value: Member{VIPs: map[string]int{"a": 200}}.Encode()},
+		{Key: "p/.members/h1", Session: "s-h1", Value: Member{VIPs: map[string]Rank{"a": {Priority: 100}}}.Encode()},
+		{Key: "p/.members/h2", Session: "s-h2", Value: Member{VIPs: map[string]Rank{"a": {Priority: 200}}}.Encode()},
 	}, 1)
 	for _, test := range []struct{ without, best, successor string }{
 		{"", "h1", "h2"},
@@ -209,8 +209,8 @@ func TestUnheardMemberIsNoCandidate(t *testing.T) {
 	view := func(member uint64) *State {
 		return newState(NewKeys("p"), api.KVPairs{
 			{Key: "p/" + name + "/.lock", Value: took.Encode(), Session: "s-h2", ModifyIndex: 9},
-			{Key: "p/.members/h1", Value: Member{Node: "h1", VIPs: vips}.Encode(), Session: "s-h1", ModifyIndex: member},
-			{Key: "p/.members/h2", Value: Member{Node: "h2", VIPs: vips}.Encode(), Session: "s-h2", ModifyIndex: 5},
+			{Key: "p/.members/h1", Value: Member{Node: "h1", VIPs: ranks(vips)}.Encode(), Session: "s-h1", ModifyIndex: member},
+			{Key: "p/.members/h2", Value: Member{Node: "h2", VIPs: ranks(vips)}.Encode(), Session: "s-h2", ModifyIndex: 5},
 		}, 10)
 	}
 	_, ok := view(7).Successor(name, "h2")
@@ -238,7 +238,7 @@ func BenchmarkInLine(b *testing.B) {
 				pairs = append(pairs, &api.KVPair{Key: "p/" + name + "/.lock", Session: fmt.Sprint("s", i%members), Value: value})
 			}
 			for i := range members {
-				pairs = append(pairs, &api.KVPair{Key: fmt.Sprint("p/.members/h", i), Session: fmt.Sprint("s", i), Value: Member{VIPs: vips}.Encode()})
+				pairs = append(pairs, &api.KVPair{Key: fmt.Sprint("p/.members/h", i), Session: fmt.Sprint("s", i), Value: Member{VIPs: ranks(vips)}.Encode()})
 			}
 			s := newState(NewKeys("p"), pairs, 1)
 			b.ReportAllocs()
@@ -256,9 +256,9 @@ func BenchmarkInLine(b *testing.B) {
 // TestRemoteRanksBehindUnfit has a remote member with the best priority, and an unfit one with the worst.
 func TestRemoteRanksBehindUnfit(t *testing.T) {
 	for name, groups := range map[string]map[string][]string{"alone": {}, "in a group": {"g": {"a"}}} {
-		remote := Member{VIPs: map[string]int{"a": 0}, Unfit: map[string][]string{}, Groups: groups}
+		remote := Member{VIPs: map[string]Rank{"a": {Priority: 0}}, Unfit: map[string][]string{}, Groups: groups}
 		remote.MarkRemote("a")
-		unfit := Member{VIPs: map[string]int{"a": MaxPriority}, Unfit: map[string][]string{}, Groups: groups}
+		unfit := Member{VIPs: map[string]Rank{"a": {Priority: MaxPriority}}, Unfit: map[string][]string{}, Groups: groups}
 		unfit.MarkUnfit("a", "down")
 		unfit.RankLast()
 		heldBy := func(node string) *State {

@@ -31,7 +31,7 @@ func TestNewSortsTheKeys(t *testing.T) {
 	assert.Equal(t, map[string]Pin{"10.77.0.100": {"h2", 13}, "10.77.0.101": {}, "10.77.0.102": {Nobody, 0}}, s.Pins)
 	assert.Equal(t, map[string]ReleaseRequest{"10.77.0.100": {"h1", 12}}, s.Requests)
 	assert.Equal(t, map[string]Drain{"h3": {14}, "pin": {}}, s.Drains)
-	assert.Equal(t, map[string]Member{"release": {Session: "s4", VIPs: map[string]int{"10.77.0.100": 7}, Meanings: map[string]Meaning{}}}, s.Members)
+	assert.Equal(t, map[string]Member{"release": {Session: "s4", VIPs: map[string]Rank{"10.77.0.100": {Priority: 7}}, Meanings: map[string]Meaning{}}}, s.Members)
 }
 
 func TestNextReusesWhatHasNotChanged(t *testing.T) {

@@ -21,7 +21,7 @@ func former(n byte) *api.KVPair {
 
 // unfitMember returns the key of a member whose check fails.
 func unfitMember(n byte) *api.KVPair {
-	return member(n, func(m *kv.Member) { m.VIPs[vip] = 2 * (kv.MaxPriority + 1) })
+	return member(n, func(m *kv.Member) { m.VIPs[vip] = kv.Rank{Faulty: true} })
 }
 
 // The owner h2 has Consul, and h3 polls the address.

@@ -12,7 +12,7 @@ import (
 // reportProgram lets h3's key say that another program has bound the address. h2 has the lock.
 func (r *rig) reportProgram() {
 	r.keys.Set(keysOf(heldBy("h2"), member(h1), member(h2), member(h3, func(m *kv.Member) {
-		m.VIPs, m.Ineligible = map[string]int{}, map[string][]string{"bound": {vip}}
+		m.VIPs, m.Ineligible = map[string]kv.Rank{}, map[string][]string{"bound": {vip}}
 		m.Meanings = map[string]kv.Meaning{"bound": {Kind: kv.OtherProgram}}
 	})))
 }

@@ -29,7 +29,7 @@ func (f *fakeVIP) showLock(session string, r kv.Record, members ...string) {
 	name, names := f.vip.state.vip, kv.NewKeys("p")
 	pairs := api.KVPairs{{Key: names.Lock(name), Value: r.Encode(), Session: session, Flags: api.LockFlagValue}}
 	for _, node := range members {
-		m := kv.Member{Node: node, Session: node, VIPs: map[string]int{name: 100}}
+		m := kv.Member{Node: node, Session: node, VIPs: map[string]kv.Rank{name: {Priority: 100}}}
 		pairs = append(pairs, &api.KVPair{Key: names.Member(node), Value: m.Encode(), Session: node})
 	}
 	f.keys = kv.Next(nil, names, kv.List{Pairs: pairs})

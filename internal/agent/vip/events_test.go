@@ -19,6 +19,7 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/lease"
+	"github.com/consul-vip/consul-vip/lease/kv"
 	"github.com/consul-vip/consul-vip/netif"
 )
 
@@ -157,10 +158,10 @@ func TestRival(t *testing.T) {
 	withMembers(f)
 	own := &ConflictError{Addr: f.vip.Config().Addr(), MAC: memberMAC}
 	m := f.keys.Members["h3"]
-	m.VIPs = map[string]int{own.Addr.String(): 100}
+	m.VIPs = map[string]kv.Rank{own.Addr.String(): {Priority: 100}}
 	f.keys.Members["h3"] = m
 	assert.Equal(t, "h3", f.vip.events.rival(own))
-	m.VIPs[own.Addr.Next().String()] = 100
+	m.VIPs[own.Addr.Next().String()] = kv.Rank{Priority: 100}
 	assert.Empty(t, f.vip.events.rival(&ConflictError{Addr: own.Addr.Next(), MAC: memberMAC}), "the process exits because of another address")
 	delete(m.VIPs, own.Addr.String())
 	assert.Empty(t, f.vip.events.rival(own), "another program has bound it there")

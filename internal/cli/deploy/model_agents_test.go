@@ -115,7 +115,7 @@ func (m *model) Keys(context.Context) (*kv.State, error) {
 		if a == nil {
 			continue
 		}
-		member := kv.Member{Node: host, Session: "s" + a.ID, Version: a.binary, VIPs: map[string]int{address: 100}, Unfit: map[string][]string{}}
+		member := kv.Member{Node: host, Session: "s" + a.ID, Version: a.binary, VIPs: map[string]kv.Rank{address: {Priority: 100}}, Unfit: map[string][]string{}}
 		if !m.isFit(a) {
 			member.MarkUnfit(address, "check web: status 500")
 		}

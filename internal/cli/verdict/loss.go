@@ -34,7 +34,7 @@ func Losses(before, now kv.Member) (lost []Loss) {
 		switch _, contends := now.VIPs[name]; {
 		case !contends:
 			lost = append(lost, Loss{name, cmp.Or(is.Ineligible[name], whyUnasked(now.Pools))})
-		case now.Tier(name) > before.Tier(name):
+		case now.VIPs[name].Tier() > before.VIPs[name].Tier():
 			lost = append(lost, Loss{name, is.Unfit[name]})
 		case is.Failing[name] != "" && was.Failing[name] == "":
 			lost = append(lost, Loss{name, is.Failing[name]})

@@ -28,7 +28,7 @@ func TestHistoryIsBounded(t *testing.T) {
 func TestAddressAndKeys(t *testing.T) {
 	contested := kv.Record{State: kv.RecordContested, Node: "h2", Contested: &kv.Contested{MAC: "02:00:00:00:00:99"}}
 	lock := [2]string{string(contested.Encode())}
-	member := [2]string{string(kv.Member{Node: "h1", Session: "s1", VIPs: map[string]int{"10.77.0.100": 100}}.Encode()), "s1"}
+	member := [2]string{string(kv.Member{Node: "h1", Session: "s1", VIPs: map[string]kv.Rank{"10.77.0.100": {Priority: 100}}}.Encode()), "s1"}
 	for _, test := range []struct {
 		keys                           map[string][2]string
 		eligible, contested, candidate bool
