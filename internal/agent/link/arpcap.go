@@ -43,9 +43,6 @@ func NewARPCap(cfg *config.Config) *ARPCap {
 // Budget returns the budget that all wires of a family share, or nil if there is no limit.
 func (c *ARPCap) Budget(f announcer.Family) *announcer.Budget { return c.budgets[f] }
 
-// Rotates reports whether the hosts take turns to probe.
-func (c *ARPCap) Rotates() bool { return c.rotates }
-
 // Due fires when Follow has to be called although the keys are unchanged.
 func (c *ARPCap) Due() <-chan time.Time { return c.due }
 
