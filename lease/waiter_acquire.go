@@ -279,9 +279,9 @@ func (w *waiter) best(v *kv.State, s *session, l kv.Lock) bool {
 	return ok && to.Session == s.id
 }
 
-// stepsIn reports whether this process may steal the lock although it is not first in line. That requires that the members ahead
-// may be unable to steal it ([Situation].Overtaken), and that the holder has been known to be dead for as long as a member leaves
-// a free lock to one better placed member.
+// stepsIn reports whether this process may steal a dead holder's lock out of turn. The members ahead of it in line may be dead too,
+// or may never have heard the holder, and then none of them would steal the lock ([Situation].Overtaken). In case one of them can,
+// this process first waits positionDelay from the moment at which it found the holder dead.
 func (w *waiter) stepsIn(v *kv.State, terms *Terms, now time.Duration) bool {
 	if !terms.Overtaken || now-w.attempt.found < w.perPosition(positionDelay) {
 		return false

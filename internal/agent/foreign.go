@@ -8,8 +8,9 @@ import (
 	"github.com/consul-vip/consul-vip/config"
 )
 
-// checkForeign refuses a start at which other programs have bound all addresses. With wait it refuses only the host's own
-// addresses, which no program will ever give up.
+// checkForeign refuses a start at which other programs have bound all configured addresses, because the agent could serve nothing.
+// With a pool it refuses nothing, because a service may ask for another address at any time. With wait, the agent may start and wait
+// for the other programs, unless all addresses seem to be the host's own, which no program will ever give up.
 func (found prepared) checkForeign(p plan, wait bool) error {
 	if n := len(found.foreign); n == 0 || n < len(p.added) || len(p.cfg.Pools) > 0 {
 		return nil
