@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -140,10 +141,12 @@ func TestCoreAndGateShareTheScripts(t *testing.T) {
 	scripts, err := findTests("..", []string{"simulation"})
 	require.NoError(t, err)
 	require.Subset(t, batch(scripts).names(), longScripts, "a test was renamed")
-	skipped := strings.TrimPrefix(core.scripts(), "-skip=")
-	require.Equal(t, "-run="+skipped, gate.scripts())
-	require.Regexp(t, skipped, "TestCappedCrash")
-	require.NotRegexp(t, skipped, "TestPowerCutServesNothing")
+	skipped := regexp.MustCompile(strings.TrimPrefix(core.scripts(), "-skip="))
+	inGate := regexp.MustCompile(strings.TrimPrefix(gate.scripts(), "-run="))
+	for _, name := range batch(scripts).names() {
+		require.Equal(t, slices.Contains(longScripts, name), inGate.MatchString(name), "%s in the gate", name)
+		require.Equal(t, inGate.MatchString(name) || name == "TestSimulate", skipped.MatchString(name), "%s is not in the core", name)
+	}
 }
 
 func TestTimes(t *testing.T) {
