@@ -116,15 +116,16 @@ func TestDeployGuideGoesBack(t *testing.T) {
 		}
 		return addresses
 	}
-	removal := codeBlocks(t, nomadGuide+"#Remove an address")
+	removal := codeBlocks(t, nomadGuide+"#Remove an address")[0]
+	heldFirst := codeBlocks(t, "reference/nomad.md#Hooks of a removed address")[0]
 	write(d.first, "hooks.hcl", logsRelease)
 	for _, tt := range []struct {
 		name, from, file string // file is a further one of the first job
 		block            codeBlock
 		to, released     string
 	}{
-		{"a hook without vips", two + logsRelease, "", removal[0], one + logsRelease, "10.77.0.101\n"},
-		{"a hook whose vips name the address", two + strings.Replace(logsRelease, "\n", "\nvips = [\"10.77.0.101\"]\n", 1), "", removal[1], one, "10.77.0.101\n"},
+		{"a hook without vips", two + logsRelease, "", removal, one + logsRelease, "10.77.0.101\n"},
+		{"a hook whose vips name the address", two + strings.Replace(logsRelease, "\n", "\nvips = [\"10.77.0.101\"]\n", 1), "", heldFirst, one, "10.77.0.101\n"},
 		{"the way back", two, "hooks.hcl", codeBlocks(t, nomadGuide+"#Go back")[0], one, ""},
 	} {
 		d.story(tt.name, func() {

@@ -40,6 +40,7 @@ nav:
       - Placement: reference/placement.md
       - Hooks: reference/hooks.md
       - Network: reference/network.md
+      - The Nomad job: reference/nomad.md
       - Untested versions: reference/versions.md
       - Metrics: reference/metrics.md
       - Log lines: reference/logs.md
