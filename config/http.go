@@ -32,7 +32,7 @@ func (e Endpoint) String() string {
 
 const unixScheme = "unix://"
 
-// JobPortVariable is where Nomad puts the address of the shipped jobs' own port.
+// JobPortVariable is where Nomad puts the address of the Nomad job's own port.
 const JobPortVariable = "NOMAD_ADDR_http"
 
 // ParseEndpoint returns the endpoint of an http block with this address, or the zero Endpoint if the address is not valid.
@@ -66,7 +66,7 @@ func (c *checker) http(raw []rawHTTP) (endpoints []Endpoint) {
 	return endpoints
 }
 
-// notFloating reports an endpoint at a floating address, which this host does not always have. In the shipped jobs that is
+// notFloating reports an endpoint at a floating address, which this host does not always have. In the Nomad job that is
 // only a warning: Nomad has chosen the address, and no change to the configuration would let the agent start.
 func (c *checker) notFloating(e Endpoint, at hcl.Range) {
 	host, err := netip.ParseAddrPort(e.Address)

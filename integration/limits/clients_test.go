@@ -16,7 +16,7 @@ import (
 const (
 	// crowdFor is how long each crowd stays: longer than the owner's check lasts.
 	crowdFor = scene.CheckTTL + time.Second
-	// checkTimeout is that of the jobs' readiness check.
+	// checkTimeout is that of the Nomad job's readiness check.
 	checkTimeout = 2 * time.Second
 )
 
@@ -29,7 +29,7 @@ type crowd struct {
 
 var growing = []string{"/", "/events", "/metrics", "/v1/status"}
 
-// TestAHundredClients has crowds ask an owner that has no more memory than the job files give it.
+// TestAHundredClients has crowds ask an owner that has as little memory as in TestLittleMemory.
 func TestAHundredClients(t *testing.T) {
 	for _, n := range []int{10, thousand} {
 		scene.RunTries(t, fmt.Sprint(n, " addresses"), func(t *testing.T) { bearsCrowds(t, n) })

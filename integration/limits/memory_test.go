@@ -11,13 +11,12 @@ import (
 )
 
 const (
-	// The memory that the job files for Nomad give an instance, in bytes.
+	// What an instance needs by itself and for each address, in bytes. The default of the Nomad job rests on both.
 	basicMemory, eachMemory = 40 << 20, 8 << 20 / 100
 	thousand                = 1000
 )
 
-// TestLittleMemory gives an instance no more memory than the job files do. It owns a thousand
-// addresses, tells of them, and gives them back.
+// TestLittleMemory gives an instance only that memory. It owns a thousand addresses, tells of them, and gives them back.
 func TestLittleMemory(t *testing.T) {
 	t.Parallel()
 	scene.Tries(t, func(t *testing.T) {

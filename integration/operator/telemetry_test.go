@@ -24,7 +24,7 @@ func startListening(s *scene.Scene, h *lab.Host, c scene.Config) *lab.Process {
 	return s.StartFrom(h, s.Configure(h, s.HTTP.Listening()+s.HCL(c)))
 }
 
-// TestOnlyTheJobsPortHidesTheStatus gives an agent the variables of the jobs, and a listener of the user's beside the job's own.
+// TestOnlyTheJobsPortHidesTheStatus gives an agent the variables of the Nomad job, and a listener of the user's beside the job's own.
 func TestOnlyTheJobsPortHidesTheStatus(t *testing.T) {
 	t.Parallel()
 	s := scene.New(t)

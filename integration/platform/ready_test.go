@@ -10,7 +10,7 @@ import (
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
-// TestWrongTokenIsNotReady has the tokens at which the check of the Nomad jobs must stop an update.
+// TestWrongTokenIsNotReady has the tokens at which the check of the Nomad job must stop an update.
 func TestWrongTokenIsNotReady(t *testing.T) {
 	t.Parallel()
 	w := scene.OwnLab(t, lab.ClusterConfig{Token: scene.ManagementToken})

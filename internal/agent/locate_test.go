@@ -89,7 +89,7 @@ func TestStartWithoutAnyInterface(t *testing.T) {
 		mayIdle, starts bool
 	}{
 		"in a job":                 {[]string{"10.9.0.1", `10.9.0.2 interface = "vlan9"`}, true, true},
-		"outside the jobs":         {[]string{"10.9.0.1"}, false, false},
+		"outside the job":          {[]string{"10.9.0.1"}, false, false},
 		"an interface is misspelt": {[]string{"10.9.0.1", `10.0.0.1 interface = "eht0"`}, true, false},
 	} {
 		runFakeHost(t, fixture.Config(t, "", test.vips...), func(h *fakeHost) { h.mayIdle = test.mayIdle }, func(h *fakeHost) {

@@ -166,7 +166,7 @@ func askTaskAPI(ctx context.Context) (allocation, error) {
 
 // askHTTP asks the first agent that listens.
 func askHTTP(ctx context.Context) (a allocation, err error) {
-	host, _ := netip.ParseAddr(os.Getenv("NOMAD_IP_http")) // the shipped jobs have such a port
+	host, _ := netip.ParseAddr(os.Getenv("NOMAD_IP_http")) // the printed job has such a port
 	apis, err := Find([]netip.Addr{host})
 	for _, api := range apis {
 		a, err = api.ownAllocation(ctx)
