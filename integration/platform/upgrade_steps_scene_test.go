@@ -80,8 +80,8 @@ func (l *localServer) count(path string) int {
 	return l.counts[path]
 }
 
-// releasedSite has three hosts with the deb of the last release, which are also the servers of a Consul with ACLs. The new deb is
-// in /new.deb, and its binary in root's home.
+// releasedSite has three hosts with the deb of the last release, which are also Consul's servers. The new deb is in /new.deb, and
+// its binary in root's home.
 type releasedSite struct {
 	*recipe
 	owner  *scene.System // serves the bound address
@@ -90,13 +90,21 @@ type releasedSite struct {
 	local  map[*scene.System]*localServer
 }
 
-// newReleasedSite installs the last release, gives each host a token, and starts no agent.
+// newReleasedSite returns a site whose Consul has ACLs, with a token on each host.
 func newReleasedSite(t *testing.T) *releasedSite {
+	t.Helper()
+	s := bootReleased(t, lab.ClusterConfig{Token: scene.ManagementToken, Gateway: true})
+	write(s.owner, "vip.hcl", releasedAddresses+providerHook)
+	s.createsTokens()
+	return s
+}
+
+// bootReleased installs the last release, and starts no agent.
+func bootReleased(t *testing.T, c lab.ClusterConfig) *releasedSite {
 	t.Helper()
 	files := deb.oldAndNew(t)
 	s := &releasedSite{recipe: new(recipe), local: map[*scene.System]*localServer{}}
-	l := scene.OwnLab(t, lab.ClusterConfig{Token: scene.ManagementToken, Gateway: true})
-	s.Scene = scene.NewWith(t, l, scene.EveryAddress, netip.MustParseAddr("10.77.0.100"))
+	s.Scene = scene.NewWith(t, scene.OwnLab(t, c), scene.EveryAddress, netip.MustParseAddr("10.77.0.100"))
 	s.Name = "consul-vip"
 	files["/usr/bin/consul"] = s.Consul
 	files["/root/consul-vip"] = s.ConsulVIP
@@ -117,8 +125,6 @@ func newReleasedSite(t *testing.T) *releasedSite {
 		s.serveHTTP(h, "127.0.0.1:8081", s.local[b].answer)
 	}
 	s.owner, s.holder, s.spare = s.systems[0], s.systems[1], s.systems[2]
-	write(s.owner, "vip.hcl", releasedAddresses+providerHook)
-	s.createsTokens()
 	return s
 }
 

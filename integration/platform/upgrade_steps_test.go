@@ -149,7 +149,7 @@ func upgradesWithTheDeb(t *testing.T) {
 	s.Equal(hooks, s.leavingHooks())
 }
 
-// execReload finds the first such line of a unit, or the first that the changelog quotes.
+// execReload finds the first such line of a unit, or the first that the changelog quotes. It skips the comments that only name the key.
 var execReload = regexp.MustCompile("ExecReload=[^ :`\n][^`\n]*")
 
 // statusPolicy is where the package installs the rules for a token that only reads.
