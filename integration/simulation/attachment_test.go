@@ -94,6 +94,18 @@ func TestPreemptWaitsForAHostThatCannotAttach(t *testing.T) {
 	})
 }
 
+func TestAReleaseReachesAHostThatHasGivenUp(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, unboundConfig(1+int(seed)), 2)
+		s.preemptFor(s.hosts[0])
+		s.perform(func() {
+			s.failAtPreferred()()
+			defer s.written(s.keys.Release(s.addr.String()), s.holder())()
+			assert.True(t, eventually(30*sec, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not move")
+		})
+	})
+}
+
 func TestARepairedHookIsTriedOnRequest(t *testing.T) {
 	onUnboundSites(t, func(t *testing.T, s script) {
 		s.perform(func() {

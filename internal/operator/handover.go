@@ -24,12 +24,11 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	if err := t.agreed(s); err != nil {
 		return Outcome{}, err
 	}
-	named := to != ""
 	to, err = t.destination(s, to)
 	if err != nil {
 		return Outcome{}, err
 	}
-	if err := whyWarnedAgainst(s, t.vip, to, named); err != nil {
+	if err := whyWarnedAgainst(s, t.vip, to); err != nil {
 		return Outcome{}, err
 	}
 	c := begin(s, t)
@@ -60,16 +59,11 @@ func (o *Operator) HandOver(ctx context.Context, vip, to string) (Outcome, error
 	return out, err
 }
 
-// whyWarnedAgainst returns why a node's warning rules a move out, or nil. named says that the operator has chosen the node.
-func whyWarnedAgainst(s *kv.State, vip, to string, named bool) error {
+// whyWarnedAgainst returns why a node's warning rules a move out, or nil.
+func whyWarnedAgainst(s *kv.State, vip, to string) error {
 	warning := s.WhyWarning(vip, to)
-	switch best, other := s.BestPlaced(vip, to); {
-	case warning == "" || !other || !s.Yields(vip, to, best.Node):
-		return nil
-	case s.HandsBack(vip, to, best.Node):
+	if best, other := s.BestPlaced(vip, to); warning != "" && other && s.HandsBack(vip, to, best.Node) {
 		return fmt.Errorf("%s has a warning for %s, and without a pin would hand it to %s at once: %s", to, vip, best.Node, warning)
-	case !named: // only the operator can know that the hook has been repaired
-		return fmt.Errorf("%s has a warning for %s: %s; to let it try again, add -to=%s", to, vip, warning, to)
 	}
 	return nil
 }

@@ -115,16 +115,21 @@ func TestHandOverThatIsHandedBack(t *testing.T) {
 	})
 }
 
-func TestOnlyANamedNodeTriesItsHookAgain(t *testing.T) {
-	operated(t, func(ctx context.Context, o *Operator, f cluster) {
-		f.join("h1")
-		f.join("h2")
-		f.hold("h1")
-		f.giveUp("h2")
-		_, err := o.HandOver(ctx, vip, "")
-		require.ErrorContains(t, err, "h2 has a warning for "+vip+": hook a: 500; to let it try again, add -to=h2")
-		after(time.Second, func() { f.hold("h2") })
-		_, err = o.HandOver(ctx, vip, "h2")
-		require.NoError(t, err)
-	})
+// The provider may have failed for only a moment, and a script for the owner's maintenance names no node.
+func TestTheOnlyOtherNodeTriesItsHookAgain(t *testing.T) {
+	for name, command := range map[string]func(context.Context, *Operator) (Outcome, error){
+		"move":     func(ctx context.Context, o *Operator) (Outcome, error) { return o.HandOver(ctx, vip, "") },
+		"move -to": func(ctx context.Context, o *Operator) (Outcome, error) { return o.HandOver(ctx, vip, "h2") },
+		"release":  func(ctx context.Context, o *Operator) (Outcome, error) { return o.Release(ctx, vip) },
+	} {
+		operated(t, func(ctx context.Context, o *Operator, f cluster) {
+			f.join("h1")
+			f.join("h2")
+			f.hold("h1")
+			f.giveUp("h2")
+			after(time.Second, func() { f.hold("h2") })
+			_, err := command(ctx, o)
+			require.NoError(t, err, name)
+		})
+	}
 }

@@ -55,7 +55,7 @@ func whyNotReleased(s *kv.State, c command) error {
 		switch {
 		case !contends || s.Members[to.Node].VIPs[vip].Tier() > s.Members[c.from].VIPs[vip].Tier():
 			return fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
-		case s.Yields(vip, to.Node, c.from):
+		case s.HandsBack(vip, to.Node, c.from):
 			return fmt.Errorf("no node without a warning to release %s to, so it would return at once; %s", vip, s.ContendersText(vip))
 		}
 	}
