@@ -187,10 +187,10 @@ func TestTheTurnsReachTheOnlyHostThatCanAttach(t *testing.T) {
 
 // Clients reach the other address, and might not on the next host.
 func TestAGroupStaysIfOnlyAPartFails(t *testing.T) {
-	inVariants(t, 2, func(t *testing.T, seed uint64) {
+	inVariants(t, 1, func(t *testing.T, seed uint64) {
 		cfg := plainConfig(2)
 		cfg.VIPs[0].Group, cfg.VIPs[1].Group = "web", "web"
-		cfg.VIPs[1].Unbound = seed == 0
+		cfg.VIPs[1].Unbound = true
 		moveToCloud(&cfg, cfg.VIPs[0].Addr())
 		s := newScript(t, seed, cfg, 2)
 		s.perform(func() {
@@ -201,6 +201,25 @@ func TestAGroupStaysIfOnlyAPartFails(t *testing.T) {
 			assert.Equal(t, kv.Unattached, s.readKeys().FailingMeans(s.addr.String()).Kind)
 			repair()
 			assert.True(t, eventually(time.Minute, func() bool { return s.attachedTo(broken) }))
+		})
+	})
+}
+
+// A bound address works on any host, so it is no reason to stay. It is the group's first address, or its last.
+func TestAGroupWithABoundAddressLeavesABrokenHook(t *testing.T) {
+	inVariants(t, 2, func(t *testing.T, seed uint64) {
+		cfg := plainConfig(2)
+		cfg.VIPs[0].Group, cfg.VIPs[1].Group = "web", "web"
+		moveToCloud(&cfg, cfg.VIPs[seed].Addr())
+		s := newScript(t, seed, cfg, 3)
+		s.addr = cfg.VIPs[seed].Addr()
+		s.preemptFor(s.hosts[0])
+		s.perform(func() {
+			repair := s.failAtPreferred()
+			assert.Empty(t, s.holdersDuring(time.Minute))
+			repair()
+			defer s.send(s.hosts[0])()
+			assert.True(t, eventually(30*sec, func() bool { return s.attachedTo(s.hosts[0]) }), "it does not return")
 		})
 	})
 }

@@ -48,8 +48,8 @@ func moveToCloud(cfg *config.Config, addrs ...netip.Addr) {
 	})
 }
 
-// inCloud reports whether the provider's hook attaches an address and its whole group, on all hosts. Only then do the hosts take
-// turns, because a group stays where one of its addresses works.
+// inCloud reports whether the provider's hook attaches an address and its whole group, on all hosts. Only then must the hosts take
+// turns, because a group stays where one of its unbound addresses works.
 func (c *cluster) inCloud(addr netip.Addr) bool {
 	lacks := func(addr netip.Addr) bool {
 		return len(c.hostsWhere(func(h *host) bool {

@@ -113,8 +113,8 @@ func (w *AttachWarnings) of(c *claim) (warning, failing error) {
 	return c.unit.warning, c.failing()
 }
 
-// Holds notes that this host has got the address's lock, and returns the function that notes the end of the hold. Call it for a
-// bound address too, which keeps its group from moving for a hook.
+// Holds notes that this host has got the lock of an address with bind = false, and returns the function that notes the end of the
+// hold. A bound address works on any host, so it has no say in whether its group moves for a hook.
 //
 // inPlace says that the previous process has attached the address. Failures of the hook do not move such an address, because
 // clients probably still reach this host, and the provider may refuse the next host too.

@@ -134,8 +134,8 @@ func TestAHostThatGaveUpRanksLastForAnHour(t *testing.T) {
 
 func TestAGroupStaysUnlessEachAddressFails(t *testing.T) {
 	for name, other := range map[string]func(*fakeHost){
-		"is attached":                 func(f *fakeHost) { f.Tried(nil) },
-		"is bound, or is still tried": func(*fakeHost) {},
+		"is attached":    func(f *fakeHost) { f.Tried(nil) },
+		"is still tried": func(*fakeHost) {},
 	} {
 		t.Run("the other address "+name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

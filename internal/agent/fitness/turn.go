@@ -32,7 +32,7 @@ type unit struct {
 type claim struct {
 	unit    *unit
 	unbound bool  // the address has bind = false
-	hold    *hold // nil unless this host holds the address's lock
+	hold    *hold // nil unless the address has bind = false, and this host holds its lock
 }
 
 // past is what a host remembers of the turns that it has given up since its hook last succeeded.
@@ -100,7 +100,7 @@ func (u *unit) succeed(h *hold) (concernsFailing bool) {
 	return concernsFailing
 }
 
-// givenUp returns why this host gives up, or nil. It gives up when each address that it holds has failed for the whole turn.
+// givenUp returns why this host gives up, or nil. It gives up when each unbound address that it holds has failed for the whole turn.
 func (u *unit) givenUp() (why error) {
 	turn := shortTurn
 	if u.past.turns >= shortTurns {

@@ -92,7 +92,6 @@ func (v *VIP) serve(ctx context.Context, lock lockView) outcome {
 func (v *VIP) serveBound(ctx context.Context, s *succession) outcome {
 	v.succession.Store(s)
 	defer v.succession.Store(nil)
-	defer v.fitness.Holds(false)()
 	defer v.waiting.begin("")
 	v.election.mayBind <- struct{}{}
 	defer func() { <-v.election.mayBind }()
