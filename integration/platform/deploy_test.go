@@ -238,6 +238,13 @@ func TestDeployIsInterrupted(t *testing.T) {
 			d.Regexp(takenBack+allPass, d.passes(d.changed(goodSite)))
 		})
 	})
+	d.story("SIGKILL after an added address, and the next commit", func() {
+		const added = "10.77.0.103"
+		larger := goodSite + fmt.Sprintf("vip %q {}\n", added)
+		abandons(larger)
+		defer d.passes(goodSite, "-remove="+added) // also before the story is tried again
+		d.visitedAt([]string{added}, func() { d.NotContains(d.passes(d.changed(larger)), "back") })
+	})
 }
 
 func TestDeployForTheFirstTime(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // The text of a job in the model is a list of words. These decide what its agents do, and any other is only a change.
 // WORD@HOST concerns one host.
 const (
-	unfit    = "unfit"    // their check fails, once it has decided
+	unfit    = "unfit"    // their check is another one, and fails once it has decided
 	unready  = "unready"  // they cannot use Consul
 	noBinary = "noBinary" // they cannot be started
 	exits    = "exits"    // they exit at each start
@@ -40,7 +40,7 @@ func configText(text string) string {
 	with := func(word, lines string) string {
 		return pick(slices.Contains(strings.Fields(text), word), lines+"\n", "")
 	}
-	return "check \"web\" {\ntcp = \"127.0.0.1:80\"\n" +
+	return "check \"web\" {\ntcp = \"127.0.0.1:80\"\n" + with(unfit, "timeout = \"899ms\"") +
 		with(minutely, "interval = \"1m\"\nrise = 1\nfall = 2") + with(slow, "interval = \"5s\"\nrise = 5") + "}\n" +
 		fmt.Sprintf("vip %q {\nrequire = [\"web\"]\n%s}\n", address, with(releasing, `when_none_fit = "release"`)) +
 		with(hooked, "hook \"promote\" {\non = [\"acquired\"]\ncommand = [\"/opt/promote\"]\n}")

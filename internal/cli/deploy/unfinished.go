@@ -1,19 +1,27 @@
 package deploy
 
 import (
+	"maps"
+	"reflect"
 	"slices"
 
+	"github.com/hashicorp/nomad/api"
+
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/cli/job"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // unfinished is an update that another run has begun, and that can be reverted. That run may have been killed, or still go on.
 type unfinished struct {
-	// halfway says that some agent has not got the update. Only then is it taken back. Otherwise it may have served for weeks, and
-	// to take it back would remove its addresses and protect no host.
+	// halfway says that some agent has not got the update. Otherwise the update is never taken back. It may have served for
+	// weeks, and to take it back would remove its addresses and protect no host.
 	halfway            bool
 	unready            bool     // an agent of the update is not ready
 	updated, untouched []string // members
+	// unchanged are the addresses whose settings and checks the update has left as they were. A host that cannot take one of these,
+	// such as a database's replica, could not take it before either.
+	unchanged []string
 }
 
 // unfinishedOf sorts the agents by whether they run a held copy.
@@ -35,10 +43,37 @@ func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 	return u
 }
 
-// harms reports whether the update has left an agent unready, or may have harmed an address that cfg still has. The member keys from
-// before that update are gone, so each updated host is compared with the untouched hosts. That comparison misses an address that only
-// one host can take, such as that of a database's primary. So it also counts as harm if an address has no fit owner and an updated
-// host held it last.
+// unchangedAddresses returns the addresses of the vip blocks that have the same settings and checks in two jobs. It returns none if
+// the variables differ, because the program of any check may read them.
+func unchangedAddresses(before, after *api.Job) (names []string) {
+	a, b := configOf(before), configOf(after)
+	if a == nil || b == nil || !maps.Equal(job.InputsOf(before).Env, job.InputsOf(after).Env) {
+		return nil
+	}
+	checks := func(cfg *config.Config, v config.VIP) map[string]config.Check {
+		byName := map[string]config.Check{}
+		for _, c := range cfg.Checks {
+			if slices.Contains(v.Require, c.Name) {
+				byName[c.Name] = c
+			}
+		}
+		return byName
+	}
+	for _, v := range a.VIPs {
+		i := slices.IndexFunc(b.VIPs, func(o config.VIP) bool { return o.Prefix == v.Prefix })
+		if i >= 0 && reflect.DeepEqual(v, b.VIPs[i]) && reflect.DeepEqual(checks(a, v), checks(b, v)) {
+			names = append(names, v.Addr().String())
+		}
+	}
+	return names
+}
+
+// harms reports whether the update has left an agent unready, or may have harmed an address that cfg still has. Only then is it taken
+// back, because that removes the addresses that it has added, and undoes its repairs.
+//
+// The member keys from before that update are gone, so each updated host is compared with the untouched hosts. That comparison misses
+// an address that only one host can take, such as that of a database's primary. So it also counts as harm if an address has no fit
+// owner and an updated host held it last.
 func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 	return u.unready || slices.ContainsFunc(keys.Names(), func(name string) bool {
 		lacks := func(node string) bool {
@@ -49,7 +84,8 @@ func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 			return lacks(node) && keys.UnfitMeans(name, node).DeclinedBy != kv.ByHTTP && keys.IneligibleMeans(name, node).DeclinedBy != kv.ByHTTP
 		}
 		othersCan := len(u.untouched) > 0 && !slices.ContainsFunc(u.untouched, lacks)
-		return stays(cfg, keys, name) && (othersCan && slices.ContainsFunc(u.updated, harmed) || u.strands(keys, name))
+		worse := othersCan && slices.ContainsFunc(u.updated, harmed) && !slices.Contains(u.unchanged, name)
+		return stays(cfg, keys, name) && (worse || u.strands(keys, name))
 	})
 }
 

@@ -4,14 +4,17 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/nomad/api"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/consul-vip/consul-vip/internal/cli/job"
 	"github.com/consul-vip/consul-vip/internal/lib/clock"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
@@ -68,8 +71,41 @@ func TestGoodUnfinishedUpdateIsResumed(t *testing.T) {
 	}
 }
 
-func TestOtherUnfinishedUpdateIsTakenBack(t *testing.T) {
-	for _, first := range []string{"other", unfit, unready} {
+// The update may have added an address that visitors use by now, or have repaired one.
+func TestHarmlessUnfinishedUpdateIsNotTakenBack(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		abandon(t, m, "other")
+		u, out := m.update("better")
+		require.NoError(t, u.Run(t.Context()))
+		assert.NotContains(t, out.String(), "back")
+		assert.Equal(t, everywhere("better"), m.running())
+	})
+}
+
+func TestRevertSkipsAHarmlessUnfinishedUpdate(t *testing.T) {
+	inEachRelease(t, func(t *testing.T, m *model) {
+		abandon(t, m, "other")
+		m.reverseOrder()
+		u, _ := m.update(unfit)
+		require.ErrorContains(t, u.Run(t.Context()), "the job is reverted")
+		assert.Equal(t, everywhere("good"), m.running())
+		assert.Equal(t, []string{"h3"}, m.reached(unfit))
+	})
+}
+
+func TestUpdateThatHasReachedOnlyReplicasIsResumed(t *testing.T) {
+	inLatestRelease(t, func(t *testing.T, m *model) {
+		m.makePrimary("h3")
+		abandon(t, m, "better")
+		m.locked(func() { m.place("h2") })
+		u, out := m.update("better")
+		require.NoError(t, u.Run(t.Context()))
+		assert.NotContains(t, out.String(), "back")
+	})
+}
+
+func TestHarmfulUnfinishedUpdateIsTakenBack(t *testing.T) {
+	for _, first := range []string{unfit, unready} {
 		t.Run(first, func(t *testing.T) {
 			inEachRelease(t, func(t *testing.T, m *model) {
 				abandon(t, m, first)
@@ -85,7 +121,7 @@ func TestOtherUnfinishedUpdateIsTakenBack(t *testing.T) {
 func TestReplicaThatIsTakenBackDelaysOnlyOneVerdict(t *testing.T) {
 	inLatestRelease(t, func(t *testing.T, m *model) {
 		m.makePrimary("h3")
-		abandon(t, m, "other")
+		abandon(t, m, unready)
 		u, _ := m.update("better")
 		took, err := timed(t, u)
 		require.NoError(t, err)
@@ -119,7 +155,7 @@ func TestAbandonedUpdateGetsNoCreditForItsHarm(t *testing.T) {
 }
 
 // The second run comes during the first one's trial, or during its revert, when the check of the restored host still rises. Nomad
-// then chooses the same host or another one.
+// then chooses the same host, or another one for a later commit with the same mistake.
 func TestTwoRunsWithOneMistakeBreakOneHostAtATime(t *testing.T) {
 	const good, bad = "good " + slow, unfit + " " + slow
 	for _, name := range []string{"before 1.11", "from 2.0.7"} {
@@ -137,7 +173,7 @@ func TestTwoRunsWithOneMistakeBreakOneHostAtATime(t *testing.T) {
 					if another {
 						m.reverseOrder()
 					}
-					u, out := m.update(bad)
+					u, out := m.update(pick(another, "later "+bad, bad))
 					assert.Error(t, u.Run(t.Context()))
 					first.Wait()
 					assert.Equal(t, 1, most(), "unfit hosts with Nomad %s, %v apart:\n%s", name, apart, out)
@@ -190,7 +226,7 @@ func (c unreadable) Keys(ctx context.Context) (*kv.State, error) {
 
 func TestUpdateDoesNotBeginBlindAfterATakeBack(t *testing.T) {
 	inLatestRelease(t, func(t *testing.T, m *model) {
-		abandon(t, m, "other")
+		abandon(t, m, unready)
 		u, _ := m.update(unfit)
 		u.Consul = unreadable{m, 2} // after the first job and the held copy
 		assert.Regexp(t, `taken back, but this one has not begun:\n- Consul cannot be read`, u.Run(t.Context()))
@@ -221,5 +257,29 @@ func TestGoodUpdateThatHasRunOnIsKept(t *testing.T) {
 			require.Error(t, u.Run(ctx))
 			assert.Equal(t, everywhere("better"), m.running())
 		})
+	}
+}
+
+func TestUnchangedAddresses(t *testing.T) {
+	const (
+		web      = "check \"web\" { tcp = \"127.0.0.1:80\" }\n"
+		required = "vip \"10.0.0.1\" { require = [\"web\"] }\n"
+		added    = "check \"db\" { tcp = \"127.0.0.1:5432\" }\nvip \"10.0.0.2\" { require = [\"db\"] }\n"
+	)
+	jobWith := func(config string) *api.Job {
+		j := printed("")
+		job.Task(j).Templates[0].EmbeddedTmpl = &config
+		return j
+	}
+	before := jobWith(web + required)
+	for after, unchanged := range map[string][]string{
+		"# a comment\n" + required + web:               {address},
+		web + required + added:                         {address},
+		strings.Replace(web, "80", "81", 1) + required: nil,
+		web + "vip \"10.0.0.1\" {}\n":                  nil,
+		added:                                          nil,
+		"invalid":                                      nil,
+	} {
+		assert.Equal(t, unchanged, unchangedAddresses(before, jobWith(after)), after)
 	}
 }
