@@ -16,7 +16,8 @@ const (
 	thousand                = 1000
 )
 
-// TestLittleMemory gives an instance only that memory. It owns a thousand addresses, tells of them, and gives them back.
+// TestLittleMemory gives an instance no more memory than it needs. It owns a thousand
+// addresses, tells of them, and gives them back.
 func TestLittleMemory(t *testing.T) {
 	t.Parallel()
 	scene.Tries(t, func(t *testing.T) {
