@@ -109,10 +109,13 @@ func TestDeployGuideGoesBack(t *testing.T) {
 	t.Parallel()
 	one, two := siteWith(`require = ["web"]`, siteAddresses[0]), siteWith(`require = ["web"]`, siteAddresses[:2]...)
 	d := newDeployment(t, "default", two)
-	// released returns the addresses for which the hook has run since the last call.
+	// released returns the addresses for which the hook has run since the last call. Hosts that agree count once, because a host
+	// with the old job can take a removed address over, and then releases it too.
 	released := func() (addresses string) {
 		for _, b := range d.systems {
-			addresses += d.does(b, "touch /run/released; cat /run/released; rm /run/released")
+			if ofHost := d.does(b, "touch /run/released; cat /run/released; rm /run/released"); ofHost != addresses {
+				addresses += ofHost
+			}
 		}
 		return addresses
 	}
