@@ -46,7 +46,8 @@ func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 // unchangedAddresses returns the addresses of the vip blocks that have the same settings and checks in two jobs. It returns none if
 // the variables differ, because the program of any check may read them.
 func unchangedAddresses(before, after *api.Job) (names []string) {
-	a, b := configOf(before), configOf(after)
+	a := configOf(before)
+	b := configOf(after)
 	if a == nil || b == nil || !maps.Equal(job.InputsOf(before).Env, job.InputsOf(after).Env) {
 		return nil
 	}
