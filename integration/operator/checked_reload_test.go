@@ -80,8 +80,10 @@ func TestReloadCommandJudgesTheHost(t *testing.T) {
 	out := s.reload(h1, checked("false"), 1)
 	s.Contains(out, fmt.Sprintf("this host can no longer serve %s: check web", s.VIP))
 	s.Contains(out, "no file was restored")
+	s.Contains(s.reload(h1, checked("false"), 1), "can no longer serve", "a second run with the same file")
 	s.reload(h1, good, 0)
 	s.Contains(s.reload(h1, checked("false"), 0, "-force"), "Warning: this host can no longer serve")
+	s.reload(h1, checked("false"), 0)
 	s.reload(h1, good, 0)
 
 	script := filepath.Join(h1.Dir, s.Name+"-notify")
@@ -94,7 +96,9 @@ func TestReloadCommandJudgesTheHost(t *testing.T) {
 
 	s.IP(s.Observer, fmt.Sprintf("address add %s/32 dev eth0", taken))
 	defer s.IP(s.Observer, fmt.Sprintf("address del %s/32 dev eth0", taken))
-	s.Contains(s.reload(h1, good+scene.Block(taken), 1), "a machine that is no member has "+taken.String())
+	for range 2 {
+		s.Contains(s.reload(h1, good+scene.Block(taken), 1), "a machine that is no member has "+taken.String())
+	}
 	s.reload(h1, good, 0, "-remove="+taken.String())
 	s.CLI.Succeed(h1, "status")
 }

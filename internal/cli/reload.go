@@ -127,13 +127,9 @@ func refusedError(reason string) error {
 
 // reloadAndJudge is the command without -pid.
 func (c *console) reloadAndJudge(ctx context.Context, f *reloadFlags) error {
-	before, err := askStanding(ctx, f.agent)
-	if err != nil {
-		return explainSocket(err)
-	}
 	result, err := askReload(ctx, f.agent, status.ReloadRequest{Guarded: true, Remove: f.remove})
 	if err != nil {
-		return fmt.Errorf("it is not known whether the agent has reloaded: %w", err)
+		return explainSocket(err)
 	}
 	c.printLines(result.Changes)
 	if result.Refused != "" {
@@ -142,7 +138,7 @@ func (c *console) reloadAndJudge(ctx context.Context, f *reloadFlags) error {
 	if result.Restart != nil {
 		fmt.Fprintf(c.stderr, "Warning: a change of %s takes effect only after a restart.\n", strings.Join(result.Restart, ", "))
 	}
-	faults, granted, err := awaitVerdict(ctx, f.agent, before, result)
+	faults, granted, err := awaitVerdict(ctx, f.agent, result)
 	if len(granted) > 0 || result.Changes == nil {
 		c.printLines(verdict.Lines(granted, nil))
 	}
@@ -157,13 +153,13 @@ func (c *console) reloadAndJudge(ctx context.Context, f *reloadFlags) error {
 	default:
 		return fmt.Errorf("%s\n%s\nIf the failure is intended, as for a new check that fails on a database's replicas, add -force", listFaults(faults), notRestored)
 	}
-	c.forget(ctx, f.agent, f.remove)
+	c.accept(ctx, f.agent, f.remove)
 	return nil
 }
 
 const notRestored = "The new configuration is in effect, and no file was restored. Correct or restore the files, and run the command again."
 
-// explainSocket adds the way out to the error of the first request.
+// explainSocket says what the error of a request for a reload means, or what to do about it.
 func explainSocket(err error) error {
 	switch {
 	case errors.Is(err, status.ErrNoAgent):
@@ -173,7 +169,7 @@ func explainSocket(err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: run this as root or as the agent's user", err)
 	}
-	return err
+	return fmt.Errorf("it is not known whether the agent has reloaded: %w", err)
 }
 
 // listFaults puts the first few faults on a line each.
@@ -193,16 +189,17 @@ func (c *console) printLines(lines []string) {
 
 // awaitVerdict returns the faults once two looks in a row are final, or when the time is up. granted are the addresses that
 // services have got from a new pool, because the agent learns of those only after the reload.
-func awaitVerdict(ctx context.Context, agent status.Reloader, before status.Standing, r status.ReloadResult) (faults []error, granted []string, err error) {
+func awaitVerdict(ctx context.Context, agent status.Reloader, r status.ReloadResult) (faults []error, granted []string, err error) {
 	deadline := time.Now().Add(r.Decides.Duration() + settleTime)
+	before := r.Baseline.Standing
 	var last reloadVerdict
 	for clock.Sleep(ctx, reloadPoll) {
 		now, err := askStanding(ctx, agent)
 		if err != nil {
 			return nil, granted, err
 		}
-		granted = newlyGranted(before.Member, now.Member, r.Added)
-		v := judgeReload(before, now, slices.Concat(r.Added, granted))
+		granted = newlyGranted(before.Member, now.Member, r.Baseline.Added)
+		v := judgeReload(before, now, slices.Concat(r.Baseline.Added, granted))
 		if v.final && last.final || time.Now().After(deadline) {
 			return v.faults, granted, nil
 		}
@@ -211,14 +208,11 @@ func awaitVerdict(ctx context.Context, agent status.Reloader, before status.Stan
 	return nil, granted, context.Cause(ctx)
 }
 
-// forget has the agent delete the locks of removed addresses.
-func (c *console) forget(ctx context.Context, agent status.Reloader, removed []string) {
-	if removed == nil {
-		return
-	}
+// accept tells the agent that the reload has passed, and has it delete the locks of removed addresses.
+func (c *console) accept(ctx context.Context, agent status.Reloader, removed []string) {
 	ctx, cancel := withTimeout(ctx, answerTime)
 	defer cancel()
-	if err := agent.Forget(ctx, removed); err != nil {
+	if err := agent.Accept(ctx, removed); err != nil && removed != nil {
 		fmt.Fprintf(c.stderr, "Warning: the lock of a removed address may remain, and \"consul-vip status\" then fails. To delete it, run the command again: %v\n", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent"
@@ -29,10 +30,11 @@ type reloadService struct {
 	*agent.Reloader
 	load     func() (*config.Config, error)
 	operator *operator.Operator
+	baseline atomic.Pointer[status.Baseline] // nil unless a guarded reload has yet to be accepted
 }
 
 // Reload implements [status.Reloader].
-func (s reloadService) Reload(ctx context.Context, r status.ReloadRequest) (result status.ReloadResult, err error) {
+func (s *reloadService) Reload(ctx context.Context, r status.ReloadRequest) (result status.ReloadResult, err error) {
 	if r.Guarded && os.Getenv("NOMAD_ALLOC_ID") != "" {
 		return status.ReloadResult{Refused: underNomad}, nil
 	}
@@ -42,7 +44,11 @@ func (s reloadService) Reload(ctx context.Context, r status.ReloadRequest) (resu
 		return cfg, err
 	}
 	var review agent.Review
+	var baseline status.Baseline
 	if r.Guarded {
+		if baseline, err = s.currentBaseline(ctx); err != nil {
+			return result, err
+		}
 		review = func(c agent.Change) (objection error) {
 			result, objection = reviewChange(cfg, c, r.Remove)
 			return objection
@@ -54,7 +60,25 @@ func (s reloadService) Reload(ctx context.Context, r status.ReloadRequest) (resu
 		result.Refused += ". " + o.WayOut
 	}
 	result.Outdated = errors.Is(refused, errInvalid) && replaced(os.Args[0])
+	switch {
+	case err != nil, refused != nil:
+	case r.Guarded:
+		baseline.Added = slices.Compact(slices.Sorted(slices.Values(slices.Concat(baseline.Added, result.Baseline.Added))))
+		result.Baseline = baseline
+		s.baseline.Store(&baseline)
+	default:
+		s.baseline.Store(nil)
+	}
 	return result, err
+}
+
+// currentBaseline returns the baseline of a reload that has not been accepted, or else what the host can do now.
+func (s *reloadService) currentBaseline(ctx context.Context) (status.Baseline, error) {
+	if kept := s.baseline.Load(); kept != nil {
+		return *kept, nil
+	}
+	now, err := s.Standing(ctx)
+	return status.Baseline{Standing: now}, err
 }
 
 // objection is a refusal as the agent logs and shows it: without the way out, which concerns only the command that has asked.
@@ -66,9 +90,11 @@ func (o objection) Error() string { return o.Fault }
 // -remove names.
 func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.ReloadResult, error) {
 	result := status.ReloadResult{Restart: c.Restart, Decides: *status.Left(verdict.CheckTime(cfg) + verdict.AttachTime(cfg))}
+	var added []string
 	for _, addr := range c.Added {
-		result.Added = append(result.Added, addr.String())
+		added = append(added, addr.String())
 	}
+	result.Baseline.Added = added
 	var removed []verdict.Removal
 	for _, addr := range c.Removed {
 		r := verdict.Removal{Address: addr.String(), Allowed: slices.Contains(remove, addr.String())}
@@ -78,7 +104,7 @@ func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.R
 		removed = append(removed, r)
 	}
 	if len(c.Added)+len(removed) > 0 {
-		result.Changes = verdict.Lines(result.Added, removed)
+		result.Changes = verdict.Lines(added, removed)
 	}
 	if refusal, found := verdict.Unasked(removed); found {
 		return result, objection(refusal)
@@ -91,12 +117,13 @@ func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.R
 	return result, nil
 }
 
-// Forget implements [status.Reloader].
-func (s reloadService) Forget(ctx context.Context, vips []string) error {
-	if len(vips) == 0 {
+// Accept implements [status.Reloader].
+func (s *reloadService) Accept(ctx context.Context, removed []string) error {
+	s.baseline.Store(nil)
+	if len(removed) == 0 {
 		return nil
 	}
 	ctx, cancel := withTimeout(ctx, forgetTime)
 	defer cancel()
-	return s.operator.Forget(ctx, s.Node(), vips)
+	return s.operator.Forget(ctx, s.Node(), removed)
 }

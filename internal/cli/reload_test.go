@@ -106,7 +106,7 @@ func TestAwaitVerdict(t *testing.T) {
 				}
 				return standing(t, tt.then)
 			}}
-			faults, _, err := awaitVerdict(t.Context(), host, standing(t, takesA), status.ReloadResult{Decides: *status.Left(decides)})
+			faults, _, err := awaitVerdict(t.Context(), host, status.ReloadResult{Baseline: status.Baseline{Standing: standing(t, takesA)}, Decides: *status.Left(decides)})
 			require.NoError(t, err, name)
 			assert.Len(t, faults, tt.faults, name)
 		})

@@ -16,7 +16,7 @@ import (
 const (
 	reloadPath   = "/v1/reload"
 	standingPath = "/v1/standing"
-	forgetPath   = "/v1/forget"
+	acceptPath   = "/v1/accept"
 )
 
 // Reloader is an agent that reloads on request. [Client] is the other end.
@@ -24,8 +24,9 @@ type Reloader interface {
 	// Reload reads the agent's files and applies them. The error says that the agent has not come to a decision.
 	Reload(context.Context, ReloadRequest) (ReloadResult, error)
 	Standing(context.Context) (Standing, error)
-	// Forget deletes the locks of these addresses, unless somebody still wants or holds them.
-	Forget(ctx context.Context, vips []string) error
+	// Accept says that a guarded reload has passed, which ends its [Baseline]. It also deletes the locks of the removed addresses,
+	// unless somebody still wants or holds them.
+	Accept(ctx context.Context, removed []string) error
 }
 
 // ReloadRequest asks the agent to read its files again. The zero value does what SIGHUP does.
@@ -45,13 +46,20 @@ type ReloadResult struct {
 
 	// The other fields are set only after a guarded request.
 
-	Added []string `json:"added,omitempty"`
+	Baseline Baseline `json:"baseline,omitzero"`
 	// Changes are lines for people about the addresses that come and go. There is none if no address does.
 	Changes []string `json:"changes,omitempty"`
 	// Restart has the changed keys that take effect only after a restart.
 	Restart []string `json:"restart,omitempty"`
 	// Decides is how long the checks and the hooks of the new configuration may take to show what the host can do.
 	Decides Milliseconds `json:"decides_ms,omitempty"`
+}
+
+// Baseline is what a guarded reload is judged against. The agent keeps it until a reload is accepted or is not guarded. Otherwise the
+// next run with the same bad file would change nothing, and pass.
+type Baseline struct {
+	Standing Standing `json:"standing"`        // before the first of these reloads
+	Added    []string `json:"added,omitempty"` // by any of them
 }
 
 // Standing is what a host can do now. The agent knows most of it without Consul.
@@ -80,7 +88,9 @@ type Awaited struct {
 func handleReloads(mux *http.ServeMux, r Reloader) {
 	mux.Handle("POST "+reloadPath, call(r.Reload))
 	mux.Handle("POST "+standingPath, call(func(ctx context.Context, _ struct{}) (Standing, error) { return r.Standing(ctx) }))
-	mux.Handle("POST "+forgetPath, call(func(ctx context.Context, vips []string) (struct{}, error) { return struct{}{}, r.Forget(ctx, vips) }))
+	mux.Handle("POST "+acceptPath, call(func(ctx context.Context, removed []string) (struct{}, error) {
+		return struct{}{}, r.Accept(ctx, removed)
+	}))
 }
 
 // call returns a handler that passes the JSON of a request to f, and answers with the JSON of its result, or with 503. The client
@@ -119,7 +129,7 @@ func (c Client) Standing(ctx context.Context) (s Standing, err error) {
 	return s, err
 }
 
-// Forget implements [Reloader].
-func (c Client) Forget(ctx context.Context, vips []string) error {
-	return c.send(ctx, http.MethodPost, forgetPath, vips, new(struct{}))
+// Accept implements [Reloader].
+func (c Client) Accept(ctx context.Context, removed []string) error {
+	return c.send(ctx, http.MethodPost, acceptPath, removed, new(struct{}))
 }
