@@ -15,7 +15,7 @@ func TestRestoreOfTheManual(t *testing.T) {
 	r := bootRecipe(t, openPage(t, "guides/outages.md#Restore a snapshot of Consul"), lab.ClusterConfig{ClientAgents: true, Token: scene.ManagementToken})
 	deletesOldTokens := func() {
 		for _, h := range r.Servers {
-			r.administers(strings.Replace(codeBlocks(t, tokensSection)[1].text, "node=h1", "node="+h.Name, 1))
+			r.administers(strings.Replace(codeBlocks(t, tokensGuide)[0].text, "node=h1", "node="+h.Name, 1))
 		}
 	}
 	for _, b := range r.systems {

@@ -15,6 +15,7 @@ import (
 
 const (
 	tokensSection = "start/install.md#Tokens"
+	tokensGuide   = "guides/credentials.md"
 	tokenFile     = "/etc/consul-vip.token"
 )
 
@@ -72,9 +73,8 @@ func TestTokensOfTheManual(t *testing.T) {
 }
 
 func testTokens(t *testing.T, shell string) {
-	r := bootRecipe(t, openPage(t, tokensSection), lab.ClusterConfig{ClientAgents: true, Token: scene.ManagementToken})
+	r := bootRecipe(t, openPage(t, tokensGuide), lab.ClusterConfig{ClientAgents: true, Token: scene.ManagementToken})
 	h1, h2, h3 := r.systems[0], r.systems[1], r.systems[2]
-	r.page.next("(") // tokensFor reads it
 	deleteOld := r.page.next("(")
 	two, three := tokensFor(t, "h1", "h2"), tokensFor(t, "h1", "h2", "h3.example.com")
 	acl := func(want string) scene.Condition {

@@ -30,6 +30,7 @@ nav:
       - Outages of Consul: guides/outages.md
       - From keepalived: guides/keepalived.md
       - Daily work: guides/operating.md
+      - Tokens and certificates: guides/credentials.md
       - Monitoring: guides/monitoring.md
       - Troubleshooting: guides/troubleshooting.md
       - Upgrade: guides/upgrade.md
@@ -53,6 +54,7 @@ nav:
       - Rare cases of two owners: internals/rare-two-owners.md
       - Rare cases of no owner: internals/rare-no-owner.md
       - Rare cases of moves: internals/rare-moves.md
+      - Rare cases of hooks: internals/rare-hooks.md
       - How deploy paces an update: internals/deploy.md
       - Formats: internals/formats.md
       - Testing: internals/testing.md
