@@ -245,6 +245,11 @@ func TestDeployIsInterrupted(t *testing.T) {
 		defer d.passes(goodSite, "-remove="+added) // also before the story is tried again
 		d.visitedAt([]string{added}, func() { d.NotContains(d.passes(d.changed(larger)), "back") })
 	})
+	d.story("SIGKILL after a bad update with an added address, and a commit that removes another", func() {
+		const added = "vip \"10.77.0.103\" {}\n"
+		abandons(wrongPort + added)
+		d.Regexp(takenBack+allPass+`(?s).*10.77.0.103`, d.passes(siteWith(`require = ["web"]`, siteAddresses[:2]...)+added, "-remove="+siteAddresses[2]))
+	})
 }
 
 func TestDeployForTheFirstTime(t *testing.T) {
