@@ -124,7 +124,7 @@ func TestFindTests(t *testing.T) {
 func TestCoreAndGateShareTheUnitTests(t *testing.T) {
 	lease, config, cli, examples := module+"lease", module+"config", module+"internal/cli", module+"examples"
 	packages := []string{lease, config, cli, examples, simulation, module + "integration/outage"}
-	require.Equal(t, []unitRun{{[]string{lease}, true}, {[]string{config}, false}, {[]string{cli, "-skip=" + toolTests}, true}}, core.unitRuns(packages))
+	require.Equal(t, []unitRun{{[]string{lease, cli, "-skip=" + toolTests}, true}, {[]string{config, "-skip=" + toolTests}, false}}, core.unitRuns(packages))
 	require.Equal(t, []unitRun{{[]string{cli, "-run=" + toolTests}, true}, {[]string{examples}, false}}, gate.unitRuns(packages))
 	require.Equal(t, []unitRun{{[]string{lease, cli}, true}, {[]string{config, examples}, false}}, all.unitRuns(packages))
 }
