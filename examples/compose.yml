@@ -1,10 +1,10 @@
 # Runs consul-vip on one host: docker compose up --detach. Run it on every host of the cluster.
 # No registry has the image. Build it with `make release`, and load it on each host:
-# docker load -i dist/consul-vip-0.17.0-image.tar. That prints the image's name, which with an older
+# docker load -i dist/consul-vip-0.18.0-image.tar. That prints the image's name, which with an older
 # Docker ends with the architecture.
 services:
   consul-vip:
-    image: consul-vip:0.17.0
+    image: consul-vip:0.18.0
     command: agent
     environment:
       # All settings have variables; see docs/reference/configuration.md. For a file instead, mount its

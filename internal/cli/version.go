@@ -25,7 +25,7 @@ func versionLine() string {
 }
 
 // sourceVersion is the content of the file VERSION, which go:embed cannot reach from here.
-const sourceVersion = "0.17.0"
+const sourceVersion = "0.18.0"
 
 // buildVersion is the version that the linker has set, or else what `go install` has recorded.
 func buildVersion() string {
