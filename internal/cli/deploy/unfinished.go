@@ -14,7 +14,7 @@ import (
 
 // unfinished is an update that another run has begun, and that can be reverted. That run may have been killed, or still go on.
 type unfinished struct {
-	// halfway says that some agent has not got the update. Otherwise the update is never taken back. It may have served for
+	// halfway says that some agent has not got the update. An update that all agents run is never taken back: it may have served for
 	// weeks, and to take it back would remove its addresses and protect no host.
 	halfway            bool
 	unready            bool     // an agent of the update is not ready
@@ -44,11 +44,11 @@ func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 }
 
 // unchangedAddresses returns the addresses of the vip blocks that have the same settings and checks in two jobs. It returns none if
-// the variables differ, because the program of any check may read them.
+// any check may now behave differently: with other variables, another program, or less CPU or memory.
 func unchangedAddresses(before, after *api.Job) (names []string) {
 	a := configOf(before)
 	b := configOf(after)
-	if a == nil || b == nil || !maps.Equal(job.InputsOf(before).Env, job.InputsOf(after).Env) {
+	if a == nil || b == nil || !runsAsWell(job.InputsOf(before).Options, job.InputsOf(after).Options) {
 		return nil
 	}
 	checks := func(cfg *config.Config, v config.VIP) map[string]config.Check {
@@ -67,6 +67,13 @@ func unchangedAddresses(before, after *api.Job) (names []string) {
 		}
 	}
 	return names
+}
+
+// runsAsWell reports whether a job gives the agent the same program and variables as before, and at least the same reservations. An
+// added address may raise those.
+func runsAsWell(before, after job.Options) bool {
+	return before.Binary == after.Binary && before.Image == after.Image && before.Version == after.Version &&
+		maps.Equal(before.Env, after.Env) && after.CPU >= before.CPU && after.Memory >= before.Memory
 }
 
 // harms reports whether the update has left an agent unready, or may have harmed an address that cfg still has. Only then is it taken

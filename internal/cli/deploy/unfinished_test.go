@@ -282,4 +282,7 @@ func TestUnchangedAddresses(t *testing.T) {
 	} {
 		assert.Equal(t, unchanged, unchangedAddresses(before, jobWith(after)), after)
 	}
+	withImage := jobWith(web + required)
+	job.Task(withImage).Config = map[string]any{"image": "another"}
+	assert.Empty(t, unchangedAddresses(before, withImage), "the image may lack a check's program")
 }
