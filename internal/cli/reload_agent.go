@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent"
@@ -21,6 +22,10 @@ import (
 // forgetTime is how long the agent tries to delete the locks of removed addresses. It ends before the command stops waiting, so
 // that the command learns the cause.
 const forgetTime = answerTime / 2
+
+// baselineTime is how long the agent keeps the baseline of a reload that has not passed. Later, the host may be worse off for other
+// reasons, as when its database has become a replica.
+const baselineTime = time.Hour
 
 const underNomad = `Nomad runs this agent, and its files come from the job. To change them, run "consul-vip deploy"`
 
@@ -65,11 +70,17 @@ func (s *reloadService) Reload(ctx context.Context, r status.ReloadRequest) (res
 	case r.Guarded:
 		baseline.Added = slices.Compact(slices.Sorted(slices.Values(slices.Concat(baseline.Added, result.Baseline.Added))))
 		result.Baseline = baseline
-		s.baseline.Store(&baseline)
+		s.keep(baseline)
 	default:
 		s.baseline.Store(nil)
 	}
 	return result, err
+}
+
+// keep makes the guarded reloads of the next baselineTime use a baseline.
+func (s *reloadService) keep(b status.Baseline) {
+	s.baseline.Store(&b)
+	time.AfterFunc(baselineTime, func() { s.baseline.CompareAndSwap(&b, nil) })
 }
 
 // currentBaseline returns the baseline of a reload that has not been accepted, or else what the host can do now.

@@ -175,3 +175,17 @@ func TestClientOfAnotherProcess(t *testing.T) {
 	_, err = askReload(t.Context(), status.Client{Path: path, PID: os.Getppid()}, status.ReloadRequest{})
 	assert.ErrorIs(t, err, status.ErrNoAgent)
 }
+
+func TestBaselineLastsAnHourFromTheLastRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s reloadService
+		kept := status.Baseline{Added: []string{"a"}}
+		s.keep(kept)
+		synctest.Sleep(baselineTime - time.Second)
+		s.keep(kept)
+		synctest.Sleep(baselineTime - time.Second)
+		assert.Equal(t, &kept, s.baseline.Load())
+		synctest.Sleep(2 * time.Second)
+		assert.Nil(t, s.baseline.Load())
+	})
+}

@@ -55,11 +55,11 @@ type ReloadResult struct {
 	Decides Milliseconds `json:"decides_ms,omitempty"`
 }
 
-// Baseline is what a guarded reload is judged against. The agent keeps it until a reload is accepted or is not guarded. Otherwise the
-// next run with the same bad file would change nothing, and pass.
+// Baseline is the state of a host before the first guarded reload that has not passed. The agent keeps it for a while, because a retry
+// with the same bad file changes nothing, and must fail too.
 type Baseline struct {
-	Standing Standing `json:"standing"`        // before the first of these reloads
-	Added    []string `json:"added,omitempty"` // by any of them
+	Standing Standing `json:"standing"`
+	Added    []string `json:"added,omitempty"` // the addresses that reloads have added since
 }
 
 // Standing is what a host can do now. The agent knows most of it without Consul.
