@@ -118,6 +118,7 @@ func (u *unit) givenUp() (why error) {
 	return why
 }
 
+// holdsAny reports whether this host holds the lock of one of the unit's unbound addresses.
 func (u *unit) holdsAny() bool {
 	return slices.ContainsFunc(u.claims, func(c *claim) bool { return c.hold != nil })
 }
@@ -132,8 +133,8 @@ func (u *unit) release(c *claim, now time.Time) {
 	}
 }
 
-// currentWarning returns why other hosts should go first, or nil. A holder's past is no such reason, or the lock would leave again
-// before the hook has run.
+// currentWarning returns why other hosts should go first, or nil. While this host holds an unbound address, its past is no such
+// reason, or the lock would leave again before the hook has run.
 func (u *unit) currentWarning() error {
 	if u.holdsAny() {
 		return u.givenUp()
