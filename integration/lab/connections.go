@@ -29,6 +29,7 @@ func (p *Process) Connections(port uint16) (int, error) {
 		f := strings.Fields(lines.Text())
 		if len(f) > 9 && f[2] == remote && f[3] == established && sockets[f[9]] {
 			count++
+			delete(sockets, f[9]) // the kernel repeats lines if the table changes while it is read
 		}
 	}
 	return count, nil
