@@ -143,6 +143,16 @@ func (c *crowd) suffersOnly(allowed ...outcome) (failed []request) {
 	return failed
 }
 
+// suffersOneMove ends the visits, and requires that every request was served, except the one that may have been open at a move. Without
+// reset_connections, that request is reset if its visitor sends another packet, and hangs if the visitor only waits for the page.
+func (c *crowd) suffersOneMove() {
+	c.scene.T.Helper()
+	if failed := c.suffersOnly(wasReset, hung); len(failed) > 1 {
+		last := failed[len(failed)-1]
+		c.scene.Missed(fmt.Sprintf("one broken request at most (saw %s)", summary(c.requests)), last.began.Add(-scene.Slack), last.began)
+	}
+}
+
 // summary counts the requests of each outcome, and says how long they took.
 func summary(requests []request) string {
 	byOutcome := make(map[outcome][]request)

@@ -185,8 +185,7 @@ func (d *deployment) visited(event func()) {
 	d.visitedAt(siteAddresses, event)
 }
 
-// visitedAt requires that the visitors of some addresses lose no request to an event. A move resets the one connection that may
-// be open at that moment.
+// visitedAt requires that the visitors of some addresses lose no request to an event, except one that is open at a move.
 func (d *deployment) visitedAt(addresses []string, event func()) {
 	d.T.Helper()
 	var crowds []*crowd
@@ -204,7 +203,7 @@ func (d *deployment) visitedAt(addresses []string, event func()) {
 		if d.ownerOf(addresses[i]) == owners[i] {
 			c.suffersOnly()
 		} else {
-			d.LessOrEqual(len(c.suffersOnly(wasReset)), 1, "connections that the move of %s has reset", addresses[i])
+			c.suffersOneMove()
 		}
 	}
 }

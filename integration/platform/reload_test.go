@@ -191,12 +191,12 @@ func TestPlaybook(t *testing.T) {
 		visitors.suffersOnly()
 	})
 
-	// If the first host is the owner, it hands the address over. That resets a request that is under way at that moment.
+	// If the first host is the owner, it hands the address over. That breaks a request that is under way at that moment.
 	tries(r.Scene, "the owner comes first", func() {
 		visitors := visitedOn("h1")
 		stopsAtFirstHost(site(81), wrongPort)
 		r.Await(visitors.gets(""))
-		visitors.suffersOnly(wasReset)
+		visitors.suffersOneMove()
 	})
 }
 
