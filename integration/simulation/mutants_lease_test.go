@@ -35,7 +35,7 @@ var leaseMutations = []mutation{
 	{
 		"an owner that is not fit keeps the address",
 		"lease/kv/decide.go",
-		"case other && s.lessFit(name, node, to.Node):", "case false:",
+		"case other && s.LessFit(name, node, to.Node):", "case false:",
 		"belongs elsewhere|is down", "^service dies$",
 	},
 	{

@@ -169,7 +169,7 @@ func whyKept(s *kv.State, vip, node string) string {
 		return kv.ErrIncomplete.Error()
 	case !s.Drained(node), s.Transfer(vip, node, 0).Reason != nil: // the time is up, perhaps before the drain was seen
 		return notMoved
-	case successor && s.Members[to.Node].VIPs[vip].Tier() > s.Members[node].VIPs[vip].Tier():
+	case successor && s.LessFit(vip, to.Node, node):
 		return fmt.Sprintf("no other member is fit; %s: %s", to.Node, s.WhyUnfit(vip, to.Node))
 	case successor:
 		return "no other member can take its whole group; " + whyNotWhole(s, vip, node, to.Node)
@@ -190,7 +190,7 @@ func whyNotWhole(s *kv.State, vip, node, successor string) string {
 		case owner != node:
 		case !contends:
 			return fmt.Sprintf("%s cannot take %s: %s", successor, name, s.WhyIneligible(name, successor))
-		case s.Members[successor].VIPs[name].Tier() > s.Members[node].VIPs[name].Tier():
+		case s.LessFit(name, successor, node):
 			return fmt.Sprintf("%s is not fit for %s: %s", successor, name, s.WhyUnfit(name, successor))
 		}
 	}

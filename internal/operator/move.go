@@ -67,7 +67,7 @@ func destination(s *kv.State, vip, to string) (string, error) {
 // anyFitter reports whether a member is in a better tier for an address than the node to. If none is, that node may
 // serve it although it is not fit.
 func anyFitter(s *kv.State, vip, to string) bool {
-	return slices.ContainsFunc(s.Contenders(vip), func(node string) bool { return s.Members[node].VIPs[vip].Tier() < s.Members[to].VIPs[vip].Tier() })
+	return slices.ContainsFunc(s.Contenders(vip), func(node string) bool { return s.LessFit(vip, to, node) })
 }
 
 // Unpin deletes the pin of the address vip and returns its value, empty if there

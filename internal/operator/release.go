@@ -53,7 +53,7 @@ func whyNotReleased(s *kv.State, c command) error {
 	for _, vip := range append(c.servedBy(s, c.from), c.vip) {
 		_, contends := s.Members[to.Node].VIPs[vip]
 		switch {
-		case !contends || s.Members[to.Node].VIPs[vip].Tier() > s.Members[c.from].VIPs[vip].Tier():
+		case !contends || s.LessFit(vip, to.Node, c.from):
 			return fmt.Errorf("no fit node to release %s to, so the owner would acquire it again at once; %s", vip, s.ContendersText(vip))
 		case s.HandsBack(vip, to.Node, c.from):
 			return fmt.Errorf("no node without a warning to release %s to, so it would return at once; %s", vip, s.ContendersText(vip))
