@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 
@@ -21,7 +22,7 @@ type unfinished struct {
 	updated, untouched []string // members
 	// unchanged are the addresses whose settings and checks the update has left as they were. A host that cannot take one of these,
 	// such as a database's replica, could not take it before either.
-	unchanged []string
+	unchanged map[string]bool
 }
 
 // unfinishedOf sorts the agents by whether they run a held copy.
@@ -45,7 +46,7 @@ func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
 
 // unchangedAddresses returns the addresses of the vip blocks that have the same settings and checks in two jobs. It returns none if
 // any check may now behave differently: with other variables, another program, or less CPU or memory.
-func unchangedAddresses(before, after *api.Job) (names []string) {
+func unchangedAddresses(before, after *api.Job) map[string]bool {
 	a := configOf(before)
 	b := configOf(after)
 	if a == nil || b == nil || !runsAsWell(job.InputsOf(before).Options, job.InputsOf(after).Options) {
@@ -60,13 +61,17 @@ func unchangedAddresses(before, after *api.Job) (names []string) {
 		}
 		return byName
 	}
+	earlier := map[netip.Addr]config.VIP{}
 	for _, v := range a.VIPs {
-		i := slices.IndexFunc(b.VIPs, func(o config.VIP) bool { return o.Prefix == v.Prefix })
-		if i >= 0 && reflect.DeepEqual(v, b.VIPs[i]) && reflect.DeepEqual(checks(a, v), checks(b, v)) {
-			names = append(names, v.Addr().String())
+		earlier[v.Addr()] = v
+	}
+	unchanged := map[string]bool{}
+	for _, v := range b.VIPs {
+		if reflect.DeepEqual(earlier[v.Addr()], v) && reflect.DeepEqual(checks(a, v), checks(b, v)) {
+			unchanged[v.Addr().String()] = true
 		}
 	}
-	return names
+	return unchanged
 }
 
 // runsAsWell reports whether a job gives the agent the same program and variables as before, and at least the same reservations. An
@@ -92,8 +97,8 @@ func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 			return lacks(node) && keys.UnfitMeans(name, node).DeclinedBy != kv.ByHTTP && keys.IneligibleMeans(name, node).DeclinedBy != kv.ByHTTP
 		}
 		othersCan := len(u.untouched) > 0 && !slices.ContainsFunc(u.untouched, lacks)
-		worse := othersCan && slices.ContainsFunc(u.updated, harmed) && !slices.Contains(u.unchanged, name)
-		return stays(cfg, keys, name) && (worse || u.strands(keys, name))
+		worse := othersCan && slices.ContainsFunc(u.updated, harmed) && !u.unchanged[name]
+		return (worse || u.strands(keys, name)) && stays(cfg, keys, name)
 	})
 }
 

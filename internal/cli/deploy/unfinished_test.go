@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -280,7 +281,7 @@ func TestUnchangedAddresses(t *testing.T) {
 		added:                                          nil,
 		"invalid":                                      nil,
 	} {
-		assert.Equal(t, unchanged, unchangedAddresses(before, jobWith(after)), after)
+		assert.Equal(t, unchanged, slices.Sorted(maps.Keys(unchangedAddresses(before, jobWith(after)))), after)
 	}
 	withImage := jobWith(web + required)
 	job.Task(withImage).Config = map[string]any{"image": "another"}
