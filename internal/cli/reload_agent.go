@@ -50,11 +50,13 @@ func (s *reloadService) Reload(ctx context.Context, r status.ReloadRequest) (res
 	}
 	var review agent.Review
 	var baseline status.Baseline
+	var added []string
 	if r.Guarded {
 		if baseline, err = s.currentBaseline(ctx); err != nil {
 			return result, err
 		}
 		review = func(c agent.Change) (objection error) {
+			added = namesOf(c.Added)
 			result, objection = reviewChange(cfg, c, r.Remove)
 			return objection
 		}
@@ -68,7 +70,7 @@ func (s *reloadService) Reload(ctx context.Context, r status.ReloadRequest) (res
 	switch {
 	case err != nil, refused != nil:
 	case r.Guarded:
-		baseline.Added = slices.Compact(slices.Sorted(slices.Values(slices.Concat(baseline.Added, result.Baseline.Added))))
+		baseline.Added = slices.Compact(slices.Sorted(slices.Values(slices.Concat(baseline.Added, added))))
 		result.Baseline = baseline
 		s.keep(baseline)
 	default:
@@ -101,11 +103,6 @@ func (o objection) Error() string { return o.Fault }
 // -remove names.
 func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.ReloadResult, error) {
 	result := status.ReloadResult{Restart: c.Restart, Decides: *status.Left(verdict.CheckTime(cfg) + verdict.AttachTime(cfg))}
-	var added []string
-	for _, addr := range c.Added {
-		added = append(added, addr.String())
-	}
-	result.Baseline.Added = added
 	var removed []verdict.Removal
 	for _, addr := range c.Removed {
 		r := verdict.Removal{Address: addr.String(), Allowed: slices.Contains(remove, addr.String())}
@@ -115,7 +112,7 @@ func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.R
 		removed = append(removed, r)
 	}
 	if len(c.Added)+len(removed) > 0 {
-		result.Changes = verdict.Lines(added, removed)
+		result.Changes = verdict.Lines(namesOf(c.Added), removed)
 	}
 	if refusal, found := verdict.Unasked(removed); found {
 		return result, objection(refusal)
@@ -126,6 +123,13 @@ func reviewChange(cfg *config.Config, c agent.Change, remove []string) (status.R
 		}
 	}
 	return result, nil
+}
+
+func namesOf(addrs []netip.Addr) (names []string) {
+	for _, addr := range addrs {
+		names = append(names, addr.String())
+	}
+	return names
 }
 
 // Accept implements [status.Reloader].
