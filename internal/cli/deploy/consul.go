@@ -86,3 +86,16 @@ func (c catalog) hosts(ctx context.Context, service, name string) (nodes []strin
 	}
 	return nodes, nil
 }
+
+// hostsOfPools returns the result of hosts for each address that a service has from a pool.
+func (c catalog) hostsOfPools(ctx context.Context, keys *kv.State) (nodes map[string][]string, err error) {
+	nodes = map[string][]string{}
+	for _, name := range keys.Names() {
+		if service := keys.Service(name); service != "" {
+			if nodes[name], err = c.hosts(ctx, service, name); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return nodes, nil
+}

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -11,9 +12,11 @@ import (
 
 	"github.com/hashicorp/nomad/api"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
+	"github.com/consul-vip/consul-vip/lease/consul"
 	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
@@ -183,6 +186,54 @@ func TestHarmOfAnUnfinishedUpdate(t *testing.T) {
 		u.untouched = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(u.updated, h) })
 		keys := keysOf(map[string]string{"h1": tt.h1, "h2": tt.h2, "h3": tt.h3}, address)
 		assert.Equal(t, tt.harms, u.harms(fixture.Config(t, "", address), keys), name)
+	}
+}
+
+// fixedCluster is a Consul that never changes. The service shop asks for the address, and is healthy on some nodes.
+type fixedCluster struct {
+	Cluster
+	keys    *kv.State
+	healthy []string
+}
+
+func (c fixedCluster) Keys(context.Context) (*kv.State, error) { return c.keys, nil }
+
+func (c fixedCluster) HealthyInstances(context.Context, string) (instances []consul.CatalogInstance, _ error) {
+	for _, node := range c.healthy {
+		instances = append(instances, consul.CatalogInstance{Node: node, Tags: []string{config.AddressTag + address}})
+	}
+	return instances, nil
+}
+
+const (
+	poolOfAddress = `pool "p" { addresses = ["10.0.0.1"] }`
+	forShop       = `"services":{"shop":["10.0.0.1"]}`
+)
+
+func TestHarmOfAnUnfinishedUpdateToAPool(t *testing.T) {
+	const (
+		fit    = forShop + `,"vips":{"10.0.0.1":100}`
+		notFit = forShop + `,"vips":{"10.0.0.1":2102},"unfit":{"dead":["10.0.0.1"]}`
+		absent = `"vips":{}`
+	)
+	for name, tt := range map[string]struct {
+		h1, h2, h3       string // h1 holds the address
+		healthy, updated string
+		harms            bool
+	}{
+		"the updated host has no instance":    {fit, absent, fit, "h1 h3", "h2", false},
+		"its instance is not healthy":         {fit, notFit, fit, "h1 h3", "h2", false},
+		"the service is healthy nowhere":      {notFit, notFit, notFit, "", "h1", false},
+		"the updated host ignores its tag":    {fit, absent, fit, "h1 h2 h3", "h2", true},
+		"and an untouched host has none":      {fit, absent, absent, "h1 h2", "h2", true},
+		"the only instance's host is not fit": {notFit, absent, absent, "h1", "h1", true},
+	} {
+		keys := keysOf(map[string]string{"h1": tt.h1, "h2": tt.h2, "h3": tt.h3}, address+"=shop")
+		instances, err := newCatalog(fixedCluster{healthy: strings.Fields(tt.healthy)}).hostsOfPools(t.Context(), keys)
+		require.NoError(t, err)
+		u := unfinished{updated: []string{tt.updated}, instances: instances}
+		u.untouched = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == tt.updated })
+		assert.Equal(t, tt.harms, u.harms(fixture.Config(t, poolOfAddress), keys), name)
 	}
 }
 

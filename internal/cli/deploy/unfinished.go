@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -23,6 +24,7 @@ type unfinished struct {
 	// unchanged are the addresses whose settings and checks the update has left as they were. A host that cannot take one of these,
 	// such as a database's replica, could not take it before either.
 	unchanged map[string]bool
+	instances map[string][]string // as in the survey
 }
 
 // unfinishedOf sorts the agents by whether they run a held copy.
@@ -96,13 +98,27 @@ func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 		harmed := func(node string) bool { // a database's replica answers with 503, and is meant to lack the address
 			return lacks(node) && keys.UnfitMeans(name, node).DeclinedBy != kv.ByHTTP && keys.IneligibleMeans(name, node).DeclinedBy != kv.ByHTTP
 		}
-		othersCan := len(u.untouched) > 0 && !slices.ContainsFunc(u.untouched, lacks)
-		worse := othersCan && slices.ContainsFunc(u.updated, harmed) && !u.unchanged[name]
+		untouched := u.candidates(keys, name, u.untouched)
+		othersCan := len(untouched) > 0 && !slices.ContainsFunc(untouched, lacks)
+		worse := othersCan && slices.ContainsFunc(u.candidates(keys, name, u.updated), harmed) && !u.unchanged[name]
 		return (worse || u.strands(keys, name)) && stays(cfg, keys, name)
 	})
 }
 
-// strands reports whether an address has no fit owner, and an updated host was the last to hold it. u may be nil.
+// candidates returns those of some members that are meant to take an address. A team may stop or move its service at any time, so
+// only the hosts of the healthy instances are meant to take an address of a pool.
+func (u *unfinished) candidates(keys *kv.State, name string, members []string) []string {
+	nodes, pooled := u.instances[name]
+	if !pooled {
+		return members
+	}
+	return slices.DeleteFunc(slices.Clone(members), func(member string) bool {
+		return !slices.Contains(nodes, cmp.Or(keys.Members[member].Agent.Node, member))
+	})
+}
+
+// strands reports whether an address has no fit owner, and an updated host was the last to hold it and is still meant to take it. u
+// may be nil.
 func (u *unfinished) strands(keys *kv.State, name string) bool {
-	return u != nil && !hasFitOwner(keys, name) && slices.Contains(u.updated, keys.Locks[name].Record.Node)
+	return u != nil && !hasFitOwner(keys, name) && slices.Contains(u.candidates(keys, name, u.updated), keys.Locks[name].Record.Node)
 }
