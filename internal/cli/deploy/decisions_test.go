@@ -237,6 +237,26 @@ func TestHarmOfAnUnfinishedUpdateToAPool(t *testing.T) {
 	}
 }
 
+// The operator cannot correct a team's tag, so only a vip block fails each run until it is corrected.
+func TestAddressWithoutAnInterfaceFailsLaterRuns(t *testing.T) {
+	const unusable = `"ineligible":{"why":["10.0.0.1"]},"meanings":{"why":{"kind":"no-interface"}}`
+	for name, tt := range map[string]struct {
+		cfg    *config.Config
+		member string
+		fails  bool
+	}{
+		"a vip block": {fixture.Config(t, "", address), unusable, true},
+		"a tag":       {fixture.Config(t, poolOfAddress), forShop + "," + unusable, false},
+	} {
+		keys := keysOf(map[string]string{"h1": tt.member})
+		u := Update{Config: tt.cfg, Consul: fixedCluster{keys: keys, healthy: []string{"h1"}}}
+		o, err := u.owners(t.Context(), &survey{keys: keys, fallback: printed("")})
+		require.NoError(t, err, name)
+		assert.Equal(t, tt.fails, o.unexcused != nil, name)
+		assert.Equal(t, !tt.fails, o.excused != nil, name)
+	}
+}
+
 func TestNewHooks(t *testing.T) {
 	old := []config.Hook{{Name: "same", Command: []string{"a"}}, {Name: "other command", Command: []string{"a"}}, {Name: "gone"}}
 	now := []config.Hook{{Name: "same", Command: []string{"a"}, Timeout: time.Minute}, {Name: "other command", Command: []string{"a", "b"}}, {Name: "added"}}
