@@ -29,7 +29,8 @@ import (
 // Fields of a standing, for the address a.
 const (
 	takesA      = `"member":{"vips":{"a":100}}`
-	failsCheck  = `"member":{"vips":{"a":2102},"unfit":{"check web: refused":["a"]},"meanings":{"check web: refused":{"kind":"not-passing"}}}`
+	failsCheck  = `"member":{"vips":{"a":2102},"unfit":{"check web: refused":["a"]},"meanings":{"check web: refused":{"kind":"not-passing","check":"web"}}}`
+	sickService = `"member":{"vips":{"a":2102},"unfit":{"not healthy":["a"]},"meanings":{"not healthy":{"kind":"not-passing"}}}`
 	lacksLink   = `"member":{"ineligible":{"the link is down":["a"]}}`
 	brokenHook  = `"broken_hooks":{"mail":"/x does not exist"}`
 	lacksScript = `"member":{"vips":{"a":100},` + brokenHook + "}," + brokenHook
@@ -50,6 +51,7 @@ func TestJudgeReload(t *testing.T) {
 	}{
 		"nothing changes":           {takesA, takesA, "", true},
 		"a check fails":             {takesA, failsCheck, "this host can no longer serve a: check web: refused", true},
+		"a pool's service fails":    {takesA, sickService, "", true},
 		"a replica":                 {failsCheck, failsCheck, "", true},
 		"a repair":                  {failsCheck, takesA, "", true},
 		"a fault that may pass":     {takesA, lacksLink, "this host can no longer serve a: the link is down", false},

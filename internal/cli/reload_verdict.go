@@ -29,9 +29,12 @@ func judgeReload(before, now status.Standing, added []string) reloadVerdict {
 	var proven, waits bool
 	stays := addressesOf(now.Member)
 	for _, l := range verdict.Losses(before.Member, now.Member) {
-		if stays[l.Address] { // or else -remove has allowed the loss, or the address's service has left
+		switch means := now.Member.Meanings[l.Why]; {
+		case !stays[l.Address]: // -remove has allowed the loss, or the address's service has left
+		case means.OfPoolService(): // Consul checks that service, so the files are not the cause
+		default:
 			faults = append(faults, fmt.Errorf("this host %w", l))
-			proven = proven || now.Member.Meanings[l.Why].Kind == kv.NotPassing
+			proven = proven || means.Kind == kv.NotPassing
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(now.Member.BrokenHooks)) {
