@@ -76,6 +76,8 @@ func TestTrial(t *testing.T) {
 		well     = sighting{started: true, joined: true}
 	)
 	down := sighting{started: true, joined: true, fault: errLate, down: true}
+	undiscovered := down
+	undiscovered.pooled = true
 	exiting := func(s int) sighting { return sighting{started: true, joined: true, exits: uint64(s / 2)} }
 	for name, tt := range map[string]struct {
 		at             func(second int) sighting
@@ -94,6 +96,8 @@ func TestTrial(t *testing.T) {
 		"an exit every 2 s":      {exiting, 19, 4, errUnsteady},
 		"an address is down":     {func(int) sighting { return down }, 19, 3, errLate},
 		"down until checks rise": {func(s int) sighting { return pick(s < 3, down, well) }, 3, 3, nil},
+		"a pool's is down":       {func(s int) sighting { return pick(s < 4, checking, undiscovered) }, 19, 7, errLate},
+		"its service is new":     {func(s int) sighting { return pick(s < 3, checking, pick(s < 5, undiscovered, well)) }, 5, 5, nil},
 		"down for one look":      {func(s int) sighting { return pick(s == 5, down, checking) }, 19, 19, errLate},
 	} {
 		for hasty, want := range map[bool]int{false: tt.patient, true: tt.hasty} {
@@ -234,6 +238,17 @@ func TestHarmOfAnUnfinishedUpdateToAPool(t *testing.T) {
 		u := unfinished{updated: []string{tt.updated}, instances: instances}
 		u.untouched = slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == tt.updated })
 		assert.Equal(t, tt.harms, u.harms(fixture.Config(t, poolOfAddress), keys), name)
+	}
+}
+
+// To restore all hosts together may cost the other addresses their owners, and does not start a team's service.
+func TestStoppedServiceDoesNotRushARevert(t *testing.T) {
+	before := keysOf(map[string]string{"h1": forShop + `,"vips":{"10.0.0.1":100}`}, address+"=shop")
+	now := keysOf(map[string]string{"h1": `"vips":{}`})
+	for healthy, lost := range map[string]bool{"": false, "h1": true} {
+		u := &Update{Config: fixture.Config(t, poolOfAddress), Consul: fixedCluster{keys: now, healthy: strings.Fields(healthy)}}
+		r := rollout{Update: u, before: &survey{keys: before}}
+		assert.Equal(t, lost, r.newView().ownerLost(t.Context()), "healthy on %q", healthy)
 	}
 }
 

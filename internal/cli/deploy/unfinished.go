@@ -105,8 +105,8 @@ func (u *unfinished) harms(cfg *config.Config, keys *kv.State) bool {
 	})
 }
 
-// candidates returns those of some members that are meant to take an address. A team may stop or move its service at any time, so
-// only the hosts of the healthy instances are meant to take an address of a pool.
+// candidates filters a list of members by whether they are meant to take an address. For an address of a pool, that is true only of
+// the hosts on which its service is healthy, because a team may stop or move the service at any time.
 func (u *unfinished) candidates(keys *kv.State, name string, members []string) []string {
 	nodes, pooled := u.instances[name]
 	if !pooled {
