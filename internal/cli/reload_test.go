@@ -31,6 +31,7 @@ const (
 	takesA      = `"member":{"vips":{"a":100}}`
 	failsCheck  = `"member":{"vips":{"a":2102},"unfit":{"check web: refused":["a"]},"meanings":{"check web: refused":{"kind":"not-passing","check":"web"}}}`
 	sickService = `"member":{"vips":{"a":2102},"unfit":{"not healthy":["a"]},"meanings":{"not healthy":{"kind":"not-passing"}}}`
+	leftService = `"member":{"vips":{"a":2102},"unfit":{"its service has left this node":["a"]}}`
 	lacksLink   = `"member":{"ineligible":{"the link is down":["a"]}}`
 	brokenHook  = `"broken_hooks":{"mail":"/x does not exist"}`
 	lacksScript = `"member":{"vips":{"a":100},` + brokenHook + "}," + brokenHook
@@ -52,6 +53,7 @@ func TestJudgeReload(t *testing.T) {
 		"nothing changes":           {takesA, takesA, "", true},
 		"a check fails":             {takesA, failsCheck, "this host can no longer serve a: check web: refused", true},
 		"a pool's service fails":    {takesA, sickService, "", true},
+		"a pool's service leaves":   {takesA, leftService, "", true},
 		"a replica":                 {failsCheck, failsCheck, "", true},
 		"a repair":                  {failsCheck, takesA, "", true},
 		"a fault that may pass":     {takesA, lacksLink, "this host can no longer serve a: the link is down", false},

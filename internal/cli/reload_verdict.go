@@ -29,12 +29,10 @@ func judgeReload(before, now status.Standing, added []string) reloadVerdict {
 	var proven, waits bool
 	stays := addressesOf(now.Member)
 	for _, l := range verdict.Losses(before.Member, now.Member) {
-		switch means := now.Member.Meanings[l.Why]; {
-		case !stays[l.Address]: // -remove has allowed the loss, or the address's service has left
-		case means.OfPoolService(): // Consul checks that service, so the files are not the cause
-		default:
+		// An address that does not stay has gone with -remove, or with its service.
+		if stays[l.Address] && !blamesPoolService(now.Member, l.Why) {
 			faults = append(faults, fmt.Errorf("this host %w", l))
-			proven = proven || means.Kind == kv.NotPassing
+			proven = proven || now.Member.Meanings[l.Why].Kind == kv.NotPassing
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(now.Member.BrokenHooks)) {
@@ -59,6 +57,13 @@ func judgeReload(before, now status.Standing, added []string) reloadVerdict {
 		}
 	}
 	return reloadVerdict{faults, decided && (proven || faults == nil && !waits && !now.Ending)}
+}
+
+// blamesPoolService reports whether a member's reason is that the service which has an address from a pool is unhealthy or has left.
+// That is up to the service's team, and can happen during any reload.
+func blamesPoolService(m kv.Member, why string) bool {
+	means := m.Meanings[why]
+	return (means.Kind == kv.NotPassing || means.Kind == kv.NoResult) && means.Check == "" || why == kv.ErrServiceLeft.Error()
 }
 
 // addressesOf returns the addresses that a member holds or asks for.

@@ -49,11 +49,6 @@ const (
 // IsUnattached reports whether k is Unattached or UnattachedEarlier.
 func (k Kind) IsUnattached() bool { return k == Unattached || k == UnattachedEarlier }
 
-// OfPoolService reports whether the reason is the health of the service that has an address from a pool.
-func (m Meaning) OfPoolService() bool {
-	return (m.Kind == NotPassing || m.Kind == NoResult) && m.Check == ""
-}
-
 // Wrap gives err the meaning m, and keeps its text. err must not be nil.
 func (m Meaning) Wrap(err error) error {
 	// Clean the texts as parsing will clean them. Otherwise the key in Consul would always seem to differ, and the member would
