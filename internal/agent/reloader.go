@@ -58,6 +58,9 @@ func (r *Reloader) Reload(ctx context.Context, load func() (*config.Config, erro
 
 // onReloadAsked is the loop's part of [Reloader.Reload].
 func (a *agent) onReloadAsked(r askedReload) {
+	if r.review != nil {
+		a.onPolled() // or the review would blame the files for an address whose service has just left
+	}
 	err := r.failed
 	if err == nil {
 		err = a.reload(r.cfg, r.review)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/config"
+	"github.com/consul-vip/consul-vip/internal/agent/discovery"
 	"github.com/consul-vip/consul-vip/internal/report/status"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
 	"github.com/consul-vip/consul-vip/lease/kv"
@@ -47,6 +49,24 @@ func TestReloaderTellsTheResult(t *testing.T) {
 		s, err := r.Standing(context.Background())
 		require.NoError(t, err)
 		assert.Equal(t, map[string]kv.Rank{"10.0.0.2": {Priority: 100}, "10.0.0.3": {Priority: 100}}, s.Member.VIPs)
+	})
+}
+
+func TestReviewDoesNotSeeAServiceLeave(t *testing.T) {
+	cfg := fixture.Config(t, `pool "p" { addresses = ["10.0.0.9"] }`)
+	runFakeHost(t, cfg, func(h *fakeHost) { h.keys.Set(fixture.KeysWith(nil)) }, func(h *fakeHost) {
+		pools := &h.agent.pools
+		pools.poll.Set(discovery.Poll{Instances: []discovery.Instance{{ID: "shop", Service: "shop", Tags: []string{config.AddressTag + "10.0.0.9"}}}})
+		pools.polled.Set()
+		synctest.Wait()
+		require.Contains(t, h.contenders, "10.0.0.9")
+
+		pools.poll.Set(discovery.Poll{}) // the reload comes before the loop hears of this poll
+		refused, err := h.agent.reloader.Reload(context.Background(), loads(cfg), func(c Change) error {
+			assert.Empty(t, c.Removed)
+			return nil
+		})
+		require.NoError(t, cmp.Or(err, refused))
 	})
 }
 
