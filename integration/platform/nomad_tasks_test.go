@@ -20,11 +20,15 @@ const (
 	taskStarted = "consul-vip started"
 	taskLeft    = "leaving the addresses to the next process"
 	taskUnasked = "Nomad could not be asked why"
+	taskUnheard = "no answer from Consul"
 	cannotAsk   = "cannot ask Nomad"
 )
 
-// askWithin is how long an agent waits for Nomad's answer.
-const askWithin = 450 * time.Millisecond
+// An agent that is stopped waits askWithin for Nomad to say why, and tellWithin for Consul to note the restart.
+const (
+	askWithin  = 450 * time.Millisecond
+	tellWithin = 3 * time.Second
+)
 
 // tasks reads the logs of all allocations of the job, which needs neither Consul nor Nomad's server.
 type tasks struct {
@@ -93,11 +97,14 @@ func (s tasks) moved(owner *lab.Host, since time.Time) {
 	s.Missed("the new task to adopt the address", left, left.Add(scene.CheckTTL))
 }
 
-// left returns when a task has left its addresses to the next one, which it must have done if Nomad answered in time.
+// left returns when a task has left its addresses to the next one, which it must have done if Nomad and Consul answered in time.
 func (s tasks) left(owner *lab.Host, since time.Time) time.Time {
 	s.T.Helper()
 	if at := s.logged(owner, since, taskUnasked, "deadline exceeded"); !at.IsZero() {
 		s.Missed("an answer of Nomad", at.Add(-askWithin), at)
+	}
+	if at := s.logged(owner, since, taskUnheard); !at.IsZero() {
+		s.Missed("an answer of Consul", at.Add(-tellWithin), at)
 	}
 	s.Holds(s.logs(owner, since, taskLeft))
 	return s.logged(owner, since, taskLeft)

@@ -70,7 +70,14 @@ func (s *releasedSite) jobMovesNothing(event func()) {
 	hooks := s.leavingHooks()
 	began := time.Now()
 	s.tasks().stays(s.owner.Host, func() { s.replacesAll(event) })
-	if !s.Comes(scene.Soon, s.tasks().logs(s.holder.Host, began, sessionAdopted)) {
+	adopted := s.tasks().logs(s.holder.Host, began, sessionAdopted)
+	s.Await(scene.Expect("the new task to adopt the session, or to create one", func() error {
+		if s.tasks().logs(s.holder.Host, began, "session created").Seen() == nil {
+			return nil
+		}
+		return adopted.Seen()
+	}))
+	if adopted.Seen() != nil {
 		s.tasks().moved(s.holder.Host, began)
 	}
 	s.Equal(hold, s.cloudHold(), "the hold of %s", cloudAddress)
