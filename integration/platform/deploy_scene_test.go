@@ -185,6 +185,20 @@ func (d *deployment) visited(event func()) {
 	d.visitedAt(siteAddresses, event)
 }
 
+// movesNothing is visited for an update in which each host must keep its address.
+func (d *deployment) movesNothing(update func()) {
+	d.T.Helper()
+	d.visited(func() {
+		began := time.Now()
+		update()
+		for i, h := range d.Servers {
+			if !strings.HasPrefix(d.ownerOf(siteAddresses[i]), h.Name+"\n") {
+				d.tasks().moved(h, began)
+			}
+		}
+	})
+}
+
 // visitedAt requires that the visitors of some addresses lose no request to an event, except one that is open at a move.
 func (d *deployment) visitedAt(addresses []string, event func()) {
 	d.T.Helper()

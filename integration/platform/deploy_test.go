@@ -31,9 +31,9 @@ func TestDeploy(t *testing.T) {
 	config := goodSite
 	d.story("a good update", func() {
 		config = d.changed(goodSite)
-		d.visited(func() {
-			d.Regexp(`^No address comes or goes.\n~ file vip.hcl: \+1 -0 lines\n`+allPass+"h1 serves 10.77.0.100\nh2 serves 10.77.0.101\nh3 serves 10.77.0.102\n$", d.passes(config))
-		})
+		var output string
+		d.movesNothing(func() { output = d.passes(config) })
+		d.Regexp(`^No address comes or goes.\n~ file vip.hcl: \+1 -0 lines\n`+allPass+"h1 serves 10.77.0.100\nh2 serves 10.77.0.101\nh3 serves 10.77.0.102\n$", output)
 		d.does(d.first, "consul-vip job "+d.options+" vip.hcl | nomad job plan -") // which fails if that job would replace an agent
 	})
 	d.story("an unchanged job", func() {
