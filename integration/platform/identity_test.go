@@ -133,8 +133,11 @@ func TestNewNodeID(t *testing.T) {
 			return err
 		})
 		const unnoticed = 4 * time.Second // by Serf
-		if took := time.Since(killed); took > unnoticed && s.Comes(scene.Calm, s.Store.SessionGone(first)) {
-			s.StartedLate(took, unnoticed)
+		if took := time.Since(killed); took > unnoticed {
+			s.Pass(scene.Calm)
+			if s.Store.SessionGone(first).Seen() == nil {
+				s.StartedLate(took, unnoticed)
+			}
 		}
 		s.Await(scene.Mentions(owner, "the Consul agent has a new node ID"))
 		before, after, _ := strings.Cut(s.CLI.Found(s.CLI.Doctor(h1), "consul-id", "problem").Fix, " && systemctl restart consul && sleep 10 && ")
