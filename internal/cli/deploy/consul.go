@@ -87,6 +87,13 @@ func (c catalog) hosts(ctx context.Context, service, name string) (nodes []strin
 	return nodes, nil
 }
 
+// needsOwner reports whether an address should have an owner now. An address of a pool needs none while its service is healthy on no
+// host, because a team may stop its service at any time.
+func (c catalog) needsOwner(ctx context.Context, u use) (bool, error) {
+	hosts, err := c.hosts(ctx, u.service, u.name)
+	return u.service == "" || hosts != nil, err
+}
+
 // hostsOfPools returns the result of hosts for each address that a service has from a pool.
 func (c catalog) hostsOfPools(ctx context.Context, keys *kv.State) (nodes map[string][]string, err error) {
 	nodes = map[string][]string{}
