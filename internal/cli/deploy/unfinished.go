@@ -27,12 +27,12 @@ type unfinished struct {
 	instances map[string][]string // as in the survey
 }
 
-// unfinishedOf sorts the agents by whether they run a held copy.
-func unfinishedOf(agents []agent, v versions, keys *kv.State) *unfinished {
-	u := new(unfinished)
+// unfinishedOf describes the update from a survey's fallback to the current version. An agent has got it if it runs a held copy.
+func unfinishedOf(s *survey, agents []agent) *unfinished {
+	u := &unfinished{unchanged: unchangedAddresses(s.fallback, s.versions.current()), instances: s.instances}
 	for _, a := range agents {
-		node := a.member(keys)
-		updated := v.held(a.alloc.JobVersion)
+		node := a.member(s.keys)
+		updated := s.versions.held(a.alloc.JobVersion)
 		u.halfway = u.halfway || !updated
 		switch {
 		case updated && (!a.ready() || node == ""):
