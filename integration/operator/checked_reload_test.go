@@ -134,6 +134,21 @@ func TestReloadCommandWithAPool(t *testing.T) {
 	s.Nil(s.Store.Get(scene.LockKey(asked)), "the lock")
 }
 
+// TestReloadCommandLeavesAnAddressToAPool replaces a vip block by a pool, in which only a service that is not healthy asks for the address.
+func TestReloadCommandLeavesAnAddressToAPool(t *testing.T) {
+	t.Parallel()
+	s := reloading{scene.NewOf(t, scene.EveryAddress, scene.Addr(10, 77, 7, 55))}
+	h1 := s.Servers[0]
+	pool := func(addresses string) string {
+		return fmt.Sprintf("pool \"lan\" {\naddresses = [%q]\nservices = [%q]\n}\n", addresses, s.Name+"-shop")
+	}
+	s.Services.Register(h1, "shop", "critical", scene.AddressTag(s.VIP))
+	s.start(h1, scene.Block(s.VIP)+pool("10.77.7.56"))
+	s.Await(s.OwnedBy(h1))
+	s.Await(prints(s.Scene, h1, scene.AddressTag(s.VIP), 1, "status")) // the agent has seen the tag, and ignores it
+	s.Contains(s.reload(h1, pool("10.77.7.55-10.77.7.56"), 1), fmt.Sprintf("this host can no longer serve %s: its service is not healthy", s.VIP))
+}
+
 // TestReloadCommandUnderNomad gives the agent the variable by which Nomad marks a task.
 func TestReloadCommandUnderNomad(t *testing.T) {
 	t.Parallel()

@@ -28,14 +28,15 @@ import (
 
 // Fields of a standing, for the address a.
 const (
-	takesA      = `"member":{"vips":{"a":100}}`
-	failsCheck  = `"member":{"vips":{"a":2102},"unfit":{"check web: refused":["a"]},"meanings":{"check web: refused":{"kind":"not-passing","check":"web"}}}`
-	sickService = `"member":{"vips":{"a":2102},"unfit":{"not healthy":["a"]},"meanings":{"not healthy":{"kind":"not-passing"}}}`
-	leftService = `"member":{"vips":{"a":2102},"unfit":{"its service has left this node":["a"]}}`
-	lacksLink   = `"member":{"ineligible":{"the link is down":["a"]}}`
-	brokenHook  = `"broken_hooks":{"mail":"/x does not exist"}`
-	lacksScript = `"member":{"vips":{"a":100},` + brokenHook + "}," + brokenHook
-	undecided   = `,"undecided":["web"]`
+	takesA       = `"member":{"vips":{"a":100}}`
+	takesForShop = `"member":{"vips":{"a":100},"services":{"shop":["a"]}}`
+	failsCheck   = `"member":{"vips":{"a":2102},"unfit":{"check web: refused":["a"]},"meanings":{"check web: refused":{"kind":"not-passing","check":"web"}}}`
+	sickService  = `"member":{"vips":{"a":2102},"unfit":{"not healthy":["a"]},"meanings":{"not healthy":{"kind":"not-passing"}}}`
+	leftService  = `"member":{"vips":{"a":2102},"unfit":{"its service has left this node":["a"]}}`
+	lacksLink    = `"member":{"ineligible":{"the link is down":["a"]}}`
+	brokenHook   = `"broken_hooks":{"mail":"/x does not exist"}`
+	lacksScript  = `"member":{"vips":{"a":100},` + brokenHook + "}," + brokenHook
+	undecided    = `,"undecided":["web"]`
 )
 
 func standing(t *testing.T, fields string) (s status.Standing) {
@@ -52,8 +53,9 @@ func TestJudgeReload(t *testing.T) {
 	}{
 		"nothing changes":           {takesA, takesA, "", true},
 		"a check fails":             {takesA, failsCheck, "this host can no longer serve a: check web: refused", true},
-		"a pool's service fails":    {takesA, sickService, "", true},
-		"a pool's service leaves":   {takesA, leftService, "", true},
+		"a pool's service fails":    {takesForShop, sickService, "", true},
+		"a pool's service leaves":   {takesForShop, leftService, "", true},
+		"a sick service gets it":    {takesA, sickService, "this host can no longer serve a: not healthy", true},
 		"a replica":                 {failsCheck, failsCheck, "", true},
 		"a repair":                  {failsCheck, takesA, "", true},
 		"a fault that may pass":     {takesA, lacksLink, "this host can no longer serve a: the link is down", false},

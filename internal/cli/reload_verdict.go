@@ -28,9 +28,11 @@ func judgeReload(before, now status.Standing, added []string) reloadVerdict {
 	var faults []error
 	var proven, waits bool
 	stays := addressesOf(now.Member)
+	pooled := pooledAddresses(before.Member)
 	for _, l := range verdict.Losses(before.Member, now.Member) {
-		// An address that does not stay has gone with -remove, or with its service.
-		if stays[l.Address] && !blamesPoolService(now.Member, l.Why) {
+		// An address that does not stay has gone with -remove, or with its service. If the files have only now left an address to
+		// a pool, they are the cause of its loss whatever the reason says.
+		if stays[l.Address] && (!pooled[l.Address] || !blamesPoolService(now.Member, l.Why)) {
 			faults = append(faults, fmt.Errorf("this host %w", l))
 			proven = proven || now.Member.Meanings[l.Why].Kind == kv.NotPassing
 		}
@@ -78,16 +80,22 @@ func addressesOf(m kv.Member) map[string]bool {
 	return names
 }
 
+// pooledAddresses returns the addresses that a member wants for services.
+func pooledAddresses(m kv.Member) map[string]bool {
+	pooled := map[string]bool{}
+	for _, names := range m.Services {
+		for _, name := range names {
+			pooled[name] = true
+		}
+	}
+	return pooled
+}
+
 // newlyGranted returns the addresses that a member wants for services now, and did not want before, except those in told.
-func newlyGranted(before, now kv.Member, told []string) (granted []string) {
+func newlyGranted(before, now kv.Member, told []string) []string {
 	known := addressesOf(before)
 	for _, name := range told {
 		known[name] = true
 	}
-	for _, names := range now.Services {
-		granted = append(granted, names...)
-	}
-	granted = slices.DeleteFunc(granted, func(name string) bool { return known[name] })
-	slices.Sort(granted)
-	return granted
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(pooledAddresses(now))), func(name string) bool { return known[name] })
 }
