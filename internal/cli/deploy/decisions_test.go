@@ -252,6 +252,26 @@ func TestStoppedServiceDoesNotRushARevert(t *testing.T) {
 	}
 }
 
+// The longer wait for the address of a pool must not prolong the outage of another address.
+func TestAddressOfAVIPBlockEndsATrialFirst(t *testing.T) {
+	const (
+		other  = "10.0.0.2"
+		fit    = forShop + `,"vips":{"10.0.0.1":100,"10.0.0.2":100}`
+		harmed = forShop + `,"ineligible":{"dead":["10.0.0.1","10.0.0.2"]}`
+	)
+	now := fixedCluster{keys: keysOf(map[string]string{"h1": harmed}), healthy: []string{"h1"}}
+	u := &Update{Config: fixture.Config(t, poolOfAddress, other), Consul: now}
+	h1 := client{host: host{id: "1", name: "h1"}, alloc: new(api.AllocationListStub)}
+	for blamed, served := range map[string][]string{address: {address + "=shop"}, other: {address + "=shop", other}} {
+		before := &survey{keys: keysOf(map[string]string{"h1": fit}, served...), clients: map[string]client{h1.id: h1}}
+		r := rollout{Update: u, before: before}
+		s := r.newView().compare(t.Context(), h1, demand{})
+		assert.True(t, s.down, served)
+		assert.Equal(t, blamed == address, s.pooled, served)
+		assert.ErrorContains(t, s.fault, blamed, served)
+	}
+}
+
 // The operator cannot correct a team's tag, so only a vip block fails each run until it is corrected.
 func TestAddressWithoutAnInterfaceFailsLaterRuns(t *testing.T) {
 	const unusable = `"ineligible":{"why":["10.0.0.1"]},"meanings":{"why":{"kind":"no-interface"}}`
