@@ -59,7 +59,8 @@ func (r *Reloader) Reload(ctx context.Context, load func() (*config.Config, erro
 // onReloadAsked is the loop's part of [Reloader.Reload].
 func (a *agent) onReloadAsked(r askedReload) {
 	if r.review != nil {
-		a.onPolled() // or the review would blame the files for an address whose service has just left
+		// Apply the latest poll first. Otherwise the files would seem to remove an address whose service has just left.
+		a.onPolled()
 	}
 	err := r.failed
 	if err == nil {

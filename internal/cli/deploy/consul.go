@@ -94,7 +94,7 @@ func (c catalog) needsOwner(ctx context.Context, u use) (bool, error) {
 	return u.service == "" || hosts != nil, err
 }
 
-// hostsOfPools returns the result of hosts for each address that a service has from a pool.
+// hostsOfPools returns, for each address that a service has from a pool, the nodes on which that service is healthy.
 func (c catalog) hostsOfPools(ctx context.Context, keys *kv.State) (nodes map[string][]string, err error) {
 	nodes = map[string][]string{}
 	for _, name := range keys.Names() {

@@ -27,7 +27,7 @@ type unfinished struct {
 	instances map[string][]string // as in the survey
 }
 
-// unfinishedOf describes the update from a survey's fallback to the current version. An agent has got it if it runs a held copy.
+// unfinishedOf describes the update that leads from the fallback to the current version. An agent counts as updated if it runs a held copy.
 func unfinishedOf(s *survey, agents []agent) *unfinished {
 	u := &unfinished{unchanged: unchangedAddresses(s.fallback, s.versions.current()), instances: s.instances}
 	for _, a := range agents {
