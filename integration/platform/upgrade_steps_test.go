@@ -150,7 +150,8 @@ func upgradesWithTheDeb(t *testing.T) {
 	talk()
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))
-	s.Traffic.Seen(s.owner.Host)
+	// The observer has also seen whichever host had the address before placesAddresses.
+	s.Equal([]string{s.owner.Host.Name}, s.Pinger.Report().Hosts(), "owners seen by the client")
 	s.Traffic.NoLongGap()
 	s.Equal(hold, s.cloudHold(), "the hold of %s", cloudAddress)
 	s.Equal(hooks, s.leavingHooks())
