@@ -79,7 +79,13 @@ func switchStalls(s *scene.Scene, owner *lab.Host, clients *lab.ClientGroup) {
 	reconnect := dropRPC(s, s.Servers...)
 	s.T.Cleanup(func() { s.NoError(s.SetSwitch(true)) })
 	s.NoError(s.SetSwitch(false))
+	began := time.Now()
 	s.Pass(stallTime)
+	for _, h := range s.Servers { // an agent counts no silence while its own timers are late
+		if scene.Mentioned(s.InstanceOn(h), "hears neither the gateway nor another member") == 0 {
+			s.Missed(h.Name+" to find that its link is a dead end", began, time.Now())
+		}
+	}
 	s.IP(s.Client, "neigh flush dev eth0") // as after a longer stall; the client asks again only a second later
 	s.Pass(100 * time.Millisecond)
 	s.NoError(s.SetSwitch(true))
