@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
 
@@ -112,6 +113,7 @@ func upgradesWithTheDeb(t *testing.T) {
 	s.RestartClient()
 	s.Await(s.OwnedBy(s.owner.Host))
 	session := s.Store.Session()
+	observed := lab.HostsOf(s.Wire.Owned(s.VIP)) // any host may have had the address before it was placed
 	events := s.Addresses.Monitor(s.owner.Host)
 	talk := converse(s.Scene, s.owner.Host)
 	hold := s.cloudHold()
@@ -150,7 +152,7 @@ func upgradesWithTheDeb(t *testing.T) {
 	talk()
 	s.Equal(session, s.Store.Session())
 	s.Holds(scene.Removed(events, s.VIP, false))
-	// The observer has also seen whichever host had the address before placesAddresses.
+	s.Equal(observed, lab.HostsOf(s.Wire.Owned(s.VIP)), "owners seen by the observer")
 	s.Equal([]string{s.owner.Host.Name}, s.Pinger.Report().Hosts(), "owners seen by the client")
 	s.Traffic.NoLongGap()
 	s.Equal(hold, s.cloudHold(), "the hold of %s", cloudAddress)
