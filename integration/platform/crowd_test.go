@@ -28,9 +28,10 @@ const visitorsApart = 50 * time.Millisecond
 type outcome string
 
 const (
-	served   outcome = "served"
-	wasReset outcome = "reset"
-	hung     outcome = "hung" // until the visitor gave up
+	served     outcome = "served"
+	wasRefused outcome = "refused"
+	wasReset   outcome = "reset"
+	hung       outcome = "hung" // until the visitor gave up
 )
 
 type request struct {
@@ -76,6 +77,8 @@ func (c *crowd) visit(address string) request {
 	switch {
 	case err == nil:
 		r.outcome = served
+	case errors.Is(err, syscall.ECONNREFUSED):
+		r.outcome = wasRefused
 	case errors.Is(err, syscall.ECONNRESET):
 		r.outcome = wasReset
 	case os.IsTimeout(err):
