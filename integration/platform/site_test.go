@@ -140,13 +140,15 @@ func (s *site) shutsDown(b *scene.System, commands string) {
 	s.Faults.Forgets(b.Host)
 }
 
-// whole waits until every host has a Consul server that votes, and an agent that could take over.
+// whole waits until every host has a Consul server that votes, an agent that could take over, and a Nomad client that has found Consul.
+// A client that finds Consul during the update of a system job makes Nomad update several hosts at once.
 func (s *site) whole() {
 	s.T.Helper()
 	s.ConsulReady()
 	for _, b := range s.systems { // a member's key can outlast a quick reboot
 		s.AwaitWithin(3*scene.Soon, s.prints(b, "consul-vip status -local", s.VIP.String()))
 	}
+	s.nomadFindsConsul()
 	s.allContend()
 }
 
