@@ -1,8 +1,9 @@
 package services
 
-// What the owner's Consul agent says of a service while it reloads or restarts, or if it discards the output of checks.
+// What the owner's Consul agent says of a service while it reloads, restarts or is slow, or if it discards the output of checks.
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -21,6 +22,8 @@ func TestConsulAgentOfAService(t *testing.T) {
 	for name, start := range scene.Followers {
 		scene.RunTries(t, "reload/"+name, func(t *testing.T) { reloadsMoveNothing(scene.NewIn(t, w), start) })
 	}
+	t.Run("slow when the service leaves", func(t *testing.T) { slowLeaveCounts(scene.NewIn(t, w)) })
+	t.Run("a quick restart", func(t *testing.T) { quickRestartIsNoticed(scene.NewIn(t, w)) })
 	t.Run("away for a moment", func(t *testing.T) { refusalsMoveNothing(scene.NewIn(t, w)) })
 	t.Run("away for longer than the session", func(t *testing.T) { previousOwnerReturns(scene.NewIn(t, w)) })
 	for name, start := range scene.Followers {
@@ -79,16 +82,57 @@ func reloadsMoveNothing(s *scene.Scene, start func(*scene.Scene, *lab.Host) *lab
 func refusalsMoveNothing(s *scene.Scene) {
 	owner, _ := followWeb(s, scene.Followers["service check"])
 	ownership, unfit := s.Ownership(owner), len(scene.Logged(owner, "a service is not fit"))
-	nft := func(rules string) {
-		_, err := owner.Host.Run(s.T.Context(), lab.Command{Args: []string{"nft", rules}})
-		s.NoError(err)
-	}
-	nft("table ip away { chain input { type filter hook input priority 0; tcp dport 8500 reject with tcp reset; }; }")
+	s.NoError(owner.Host.Filter(s.T.Context(), "table ip away { chain input { type filter hook input priority 0; tcp dport 8500 reject with tcp reset; }; }\n"))
 	s.Pass(2*config.DefaultCheckInterval + 300*time.Millisecond)
-	nft("delete table ip away")
+	s.NoError(owner.Host.Filter(s.T.Context(), "delete table ip away\n"))
 	s.Pass(2 * config.DefaultCheckInterval)
 	s.Len(scene.Logged(owner, "a service is not fit"), unfit)
 	ownership.Unbroken()
+}
+
+// startWithCheck starts an instance that requires the scene's service. The arguments are further lines for two blocks.
+func startWithCheck(s *scene.Scene, h *lab.Host, inConsul, inCheck string) *lab.Process {
+	check := fmt.Sprintf("check \"web\" {\n  service = \"%s-web\"\n%s\n}\n", s.Name, inCheck)
+	return s.StartFrom(h, s.Configure(h, s.HCL(scene.Config{Consul: inConsul, VIP: scene.RequireWeb})+check))
+}
+
+// quickRestartIsNoticed restarts a Consul agent, which then reports its service as critical for good. The service check has a long
+// interval, so that none of its runs is likely to meet the restart. The host is a standby, because an owner would exit if a slow
+// restart ended its session.
+func quickRestartIsNoticed(s *scene.Scene) {
+	const restartGrace = 15 * time.Second
+	followWeb(s, scene.Followers["service check"])
+	h := s.Servers[2]
+	agent := s.Cluster.Of(h)
+	registerWeb(s, h, api.AgentServiceCheck{TCP: h.ConsulHTTP(), Interval: "1000h", Status: api.HealthPassing})
+	p := startWithCheck(s, h, "", `interval = "4s"`)
+	s.Await(scene.Mentions(p, "a service is fit"))
+	began := time.Now()
+	s.NoError(agent.Kill())
+	s.Comes(scene.Soon, scene.Tells(p, "watching the locks", "connection refused")) // the other cases need the Consul agent back
+	s.NoError(agent.Start())
+	s.AwaitWithin(restartGrace+scene.Soon, scene.Mentions(p, "a service is not fit"))
+	s.Greater(time.Since(began), restartGrace, "time from the restart until the service is unfit")
+}
+
+// slowLeaveCounts deregisters the owner's service while its Consul agent cannot reach the servers. The Consul agent then holds back
+// its answers about services, and the owner must believe the first one that comes.
+func slowLeaveCounts(s *scene.Scene) {
+	owner, _ := followWeb(s, func(s *scene.Scene, h *lab.Host) *lab.Process {
+		return startWithCheck(s, h, `check_ttl = "0s"`, "") // on a busy machine, the session's check would expire meanwhile
+	})
+	agent, web := s.Cluster.Of(owner.Host).API.Agent(), s.Name+"-web"
+	s.T.Cleanup(func() { s.NoError(agent.ServiceRegister(&api.AgentServiceRegistration{Name: web})) }) // registerWeb removes it again
+	left := make(chan error, 1)
+	s.NoError(owner.Host.Filter(s.T.Context(), "table ip slow { chain output { type filter hook output priority 0; tcp dport 8300 drop; }; }\n"))
+	go func() { left <- agent.ServiceDeregister(web) }()
+	s.Pass(3 * config.DefaultCheckInterval) // so that a run times out
+	heldBack := len(left) == 0
+	s.NoError(owner.Host.Filter(s.T.Context(), "delete table ip slow\n"))
+	s.True(heldBack, "the Consul agent must wait for the servers")
+	s.NoError(<-left)
+	s.AwaitWithin(scene.Slack, scene.Tells(owner, "a service is not fit", "is not registered"))
+	s.Await(s.OwnedBy(s.Servers[1]))
 }
 
 // previousOwnerReturns has the only instance of a service, whose check will not run during the test.

@@ -74,7 +74,13 @@ func (p *process) runProgram(ctx context.Context, s command.Spec) command.Result
 }
 
 // services tells a process the health of its host's services.
-type services struct{ p *process }
+type services struct {
+	p      *process
+	client *consul.Client // the one that watches the keys
+}
+
+// Absences implements health.Services and discovery.Agent.
+func (s services) Absences() int64 { return s.client.Absences() }
 
 var errAgentAway = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 

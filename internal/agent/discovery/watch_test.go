@@ -24,6 +24,7 @@ type fakeAgent struct {
 	services map[string]consul.LocalService
 	critical map[string]consul.FailingCheck
 	down     error
+	absences int64
 	denied   bool // the token may read no service
 	asked    int  // for an ID
 	listed   int  // the instances of a service
@@ -46,7 +47,16 @@ func (a *fakeAgent) LocalServices(context.Context) (map[string]consul.LocalServi
 func (a *fakeAgent) FailingChecks(context.Context) (map[string]consul.FailingCheck, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if errors.Is(a.down, errDown) {
+		a.absences++
+	}
 	return maps.Clone(a.critical), a.down
+}
+
+func (a *fakeAgent) Absences() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.absences
 }
 
 // ServiceInstances gives each instance a check, except the one with the ID "bare".
@@ -189,6 +199,15 @@ func TestRestartOfTheAgentRemovesNothing(t *testing.T) {
 	})
 }
 
+func TestRestartBetweenTwoPollsRemovesNothing(t *testing.T) {
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		assert.Equal(t, healthy, a.after(25*time.Second, func() {
+			a.absences++
+			a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "ttl"}
+		}))
+	})
+}
+
 func TestWithdrawnPermissionRemovesNothing(t *testing.T) {
 	watching(t, func(t *testing.T, a *fakeAgent) {
 		assert.Equal(t, healthy, a.after(time.Minute, func() { a.denied = true }))
@@ -249,6 +268,7 @@ func TestIntermittentErrorsDoNotProlongTheGracePeriod(t *testing.T) {
 	}{
 		"a script fails":       {errDown, func(a *fakeAgent) { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "script"} }, 4, unhealthy},
 		"it leaves":            {errDown, func(a *fakeAgent) { clear(a.services) }, 4, none},
+		"a timeout is no stop": {context.DeadlineExceeded, func(a *fakeAgent) { clear(a.services) }, 1, none},
 		"a refusal is no stop": {api.StatusError{Code: http.StatusTooManyRequests}, func(a *fakeAgent) { clear(a.services) }, 1, none},
 	} {
 		watching(t, func(t *testing.T, a *fakeAgent) {

@@ -19,14 +19,22 @@ import (
 // instances is what a Consul agent answers.
 type instances []consul.ServiceInstance
 
-// scriptedAgent answers with the instances that a test has stored, unless it is down.
+// scriptedAgent answers with the instances that a test has stored, unless it is down or slow.
 type scriptedAgent struct {
 	atomic.Value
-	down, refuses atomic.Bool
+	down, slow, refuses atomic.Bool
+	absences            atomic.Int64
 }
 
-func (a *scriptedAgent) ServiceInstances(context.Context, string) ([]consul.ServiceInstance, error) {
+func (a *scriptedAgent) Absences() int64 { return a.absences.Load() }
+
+func (a *scriptedAgent) ServiceInstances(ctx context.Context, _ string) ([]consul.ServiceInstance, error) {
+	if a.slow.Load() {
+		<-ctx.Done()
+		return nil, context.Cause(ctx)
+	}
 	if a.down.Load() {
+		a.absences.Add(1)
 		return nil, errors.New("connection refused")
 	}
 	if a.refuses.Load() {
@@ -146,6 +154,55 @@ func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
 		time.Sleep(time.Second)
 		assert.False(t, fit.Load(), "one interval after the crash")
 	})
+}
+
+func TestAgentRestartsBetweenTwoRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			agent scriptedAgent
+			fit   atomic.Bool
+		)
+		agent.Store(instances{checked("web", "")})
+		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
+			noneFloats.Dial, State{}, func(s State) { fit.Store(s.Fit) })
+		time.Sleep(time.Second / 2) // so that the restart falls between two runs
+		agent.absences.Add(1)
+		agent.Store(instances{checked("web", "up is critical")})
+		time.Sleep(restartGrace)
+		assert.True(t, fit.Load(), "while the agent may not have checked it")
+		time.Sleep(time.Second)
+		assert.False(t, fit.Load(), "afterwards")
+	})
+}
+
+// The Consul agent is often slow just when a service leaves, because it sends that change to the servers.
+func TestAnswerAfterTheAgentWasSlow(t *testing.T) {
+	for name, c := range map[string]struct {
+		answer instances
+		fit    bool
+	}{
+		"the service has left":        {nil, false},
+		"its heartbeat was held back": {instances{checked("web", "up is critical")}, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var (
+				agent scriptedAgent
+				fit   atomic.Bool
+			)
+			agent.Store(instances{checked("web", "")})
+			go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
+				noneFloats.Dial, State{}, func(s State) { fit.Store(s.Fit) })
+			time.Sleep(time.Second / 4) // so that each change falls between two runs
+			agent.slow.Store(true)
+			agent.Store(c.answer)
+			time.Sleep(2 * time.Second)
+			assert.True(t, fit.Load(), "%s, without an answer", name)
+
+			agent.slow.Store(false)
+			time.Sleep(time.Second + settleTime)
+			assert.Equal(t, c.fit, fit.Load(), "%s, after the next answer", name)
+		})
+	}
 }
 
 // The result must stay, or a policy that loses a rule would take the address off every host.
