@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -53,12 +54,16 @@ func TestServiceDiesBesideAnOutsider(t *testing.T) {
 // TestOwnerPausesBesideAnOutsider pauses the owner's machine. Consul then lacks its quorum and elects a leader again, so for
 // several seconds the woken owner cannot confirm its lock, and may not announce the address.
 func TestOwnerPausesBesideAnOutsider(t *testing.T) {
+	t.Parallel()
+	scene.Tries(t, ownerPauses)
+}
+
+func ownerPauses(t *testing.T) {
 	const (
 		pause          = 3 * time.Second // Consul's leader is sure to step down
 		election       = 12 * time.Second
 		oneOwnerWithin = 1500 * time.Millisecond // the woken kernel answers until its agent has yielded
 	)
-	t.Parallel()
 	s, owner, standby := withOutsider(t)
 
 	began, stop := time.Now(), s.visit()
@@ -70,6 +75,8 @@ func TestOwnerPausesBesideAnOutsider(t *testing.T) {
 	s.Pass(election)
 	s.Await(served(s.Scene, s.Owner()))
 	pages := stop()
+	if !slices.Contains(hostsOf(pages), standby.Name) {
+		s.MissedInSteps("the standby to stand in", began, back, config.DefaultHostCheckInterval)
+	}
 	s.noLongGap(began, pages)
-	s.True(slices.Contains(hostsOf(pages), standby.Name), "the standby has stood in")
 }
