@@ -125,6 +125,28 @@ func TestRetryPreemptsNothingAmongEquals(t *testing.T) {
 	}
 }
 
+// h1 holds a, b and c, which is more than its share. h4 holds x, for which h3 has a warning.
+func TestTurnsPreemptNothingAmongEquals(t *testing.T) {
+	onlyX := func(node string) keys { return defining(node, map[string]int{"x": 5}, nil) }
+	for name, test := range map[string]struct {
+		warning   Kind
+		attaching bool
+		priority  int // of h2
+		moves     bool
+	}{
+		"h4 has its turn":          {UnattachedEarlier, true, 5, false},
+		"h4 has attached x":        {UnattachedEarlier, false, 5, true},
+		"h3 has not failed":        {NotPassing, true, 5, true},
+		"h2 has a better priority": {UnattachedEarlier, true, 4, true},
+	} {
+		x := Record{State: RecordHeld, Node: "h4", Session: "s-h4", Attaching: test.attaching}
+		s := merged(defining("h1", abc(5), nil), holding("h1", "", "a", "b", "c"), defining("h2", abc(test.priority), nil),
+			warnedOf(test.warning, onlyX("h3")), onlyX("h4"), keys{"x/.lock": string(x.Encode()) + "@s-h4"}).state()
+		moves := func(lock string) bool { return s.Transfer(lock, "h1", time.Second).Reason != nil }
+		assert.Equal(t, test.moves, slices.ContainsFunc([]string{"a", "b", "c"}, moves), name)
+	}
+}
+
 func TestTransferEqual(t *testing.T) {
 	to := Candidate{Node: "h2", Session: "s2"}
 	a := Transfer{To: to, Reason: ErrPreempted, Delay: time.Second}
