@@ -92,6 +92,14 @@ func (sv Services) StartPool(h *lab.Host, c Config) *lab.Process {
 	return p
 }
 
+// StartWithCheck starts an instance whose addresses require the scene's service "web". inConsul and inCheck are further lines for the
+// consul block and for the check block.
+func (sv Services) StartWithCheck(h *lab.Host, inConsul, inCheck string) *lab.Process {
+	sv.s.T.Helper()
+	check := fmt.Sprintf("check \"web\" {\n  service = \"%s-web\"\n%s\n}\n", sv.s.Name, inCheck)
+	return sv.s.StartFrom(h, sv.s.Configure(h, sv.s.HCL(Config{Consul: inConsul, VIP: RequireWeb})+check))
+}
+
 // Register registers a service of the scene with a host's agent, with a TTL check that has a status.
 func (sv Services) Register(h *lab.Host, name, status string, tags ...string) (id string) {
 	sv.s.T.Helper()
@@ -105,9 +113,6 @@ func (sv Services) Register(h *lab.Host, name, status string, tags ...string) (i
 
 // Followers are the two ways in which an address follows a service. Each starts an instance on a host.
 var Followers = map[string]func(s *Scene, h *lab.Host) *lab.Process{
-	"pool": func(s *Scene, h *lab.Host) *lab.Process { return s.Services.StartPool(h, Config{}) },
-	"service check": func(s *Scene, h *lab.Host) *lab.Process {
-		check := fmt.Sprintf("check \"web\" { service = \"%s-web\" }\n", s.Name)
-		return s.StartFrom(h, s.Configure(h, s.HCL(Config{VIP: RequireWeb})+check))
-	},
+	"pool":          func(s *Scene, h *lab.Host) *lab.Process { return s.Services.StartPool(h, Config{}) },
+	"service check": func(s *Scene, h *lab.Host) *lab.Process { return s.Services.StartWithCheck(h, "", "") },
 }

@@ -3,7 +3,6 @@ package services
 // What the owner's Consul agent says of a service while it reloads, restarts or is slow, or if it discards the output of checks.
 
 import (
-	"fmt"
 	"net/netip"
 	"testing"
 	"time"
@@ -90,12 +89,6 @@ func refusalsMoveNothing(s *scene.Scene) {
 	ownership.Unbroken()
 }
 
-// startWithCheck starts an instance that requires the scene's service. The arguments are further lines for two blocks.
-func startWithCheck(s *scene.Scene, h *lab.Host, inConsul, inCheck string) *lab.Process {
-	check := fmt.Sprintf("check \"web\" {\n  service = \"%s-web\"\n%s\n}\n", s.Name, inCheck)
-	return s.StartFrom(h, s.Configure(h, s.HCL(scene.Config{Consul: inConsul, VIP: scene.RequireWeb})+check))
-}
-
 // quickRestartIsNoticed restarts a Consul agent, which then reports its service as critical for good. The service check has a long
 // interval, so that none of its runs is likely to meet the restart. The host is a standby, because an owner would exit if a slow
 // restart ended its session.
@@ -105,7 +98,7 @@ func quickRestartIsNoticed(s *scene.Scene) {
 	h := s.Servers[2]
 	agent := s.Cluster.Of(h)
 	registerWeb(s, h, api.AgentServiceCheck{TCP: h.ConsulHTTP(), Interval: "1000h", Status: api.HealthPassing})
-	p := startWithCheck(s, h, "", `interval = "4s"`)
+	p := s.Services.StartWithCheck(h, "", `interval = "4s"`)
 	s.Await(scene.Mentions(p, "a service is fit"))
 	began := time.Now()
 	s.NoError(agent.Kill())
@@ -119,7 +112,7 @@ func quickRestartIsNoticed(s *scene.Scene) {
 // its answers about services, and the owner must believe the first one that comes.
 func slowLeaveCounts(s *scene.Scene) {
 	owner, _ := followWeb(s, func(s *scene.Scene, h *lab.Host) *lab.Process {
-		return startWithCheck(s, h, `check_ttl = "0s"`, "") // on a busy machine, the session's check would expire meanwhile
+		return s.Services.StartWithCheck(h, `check_ttl = "0s"`, "") // on a busy machine, the session's check would expire meanwhile
 	})
 	agent, web := s.Cluster.Of(owner.Host).API.Agent(), s.Name+"-web"
 	s.T.Cleanup(func() { s.NoError(agent.ServiceRegister(&api.AgentServiceRegistration{Name: web})) }) // registerWeb removes it again

@@ -27,6 +27,7 @@ func TestAbsences(t *testing.T) {
 		"a proxy answers":       {answers(http.StatusBadGateway), time.Minute, 1},
 		"there is no leader":    {answers(http.StatusInternalServerError), time.Minute, 0},
 		"the token is refused":  {answers(http.StatusForbidden), time.Minute, 0},
+		"too many connections":  {answers(http.StatusTooManyRequests), time.Minute, 0},
 		"the agent is slow":     {func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, 50 * time.Millisecond, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

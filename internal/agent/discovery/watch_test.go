@@ -259,21 +259,28 @@ func TestReloadOfTheAgentChangesNothing(t *testing.T) {
 	})
 }
 
+// A failed poll alone is no sign that the Consul agent has restarted, so the missing service gets only the short grace period.
+func TestLeavingCountsSoonAfterAStall(t *testing.T) {
+	watching(t, func(t *testing.T, a *fakeAgent) {
+		a.after(time.Second, func() {
+			a.down = context.DeadlineExceeded
+			clear(a.services)
+		})
+		assert.Equal(t, none, a.after(pollInterval+reloadGrace, func() { a.down = nil }))
+	})
+}
+
 func TestIntermittentErrorsDoNotProlongTheGracePeriod(t *testing.T) {
 	for name, c := range map[string]struct {
-		err    error
 		change func(*fakeAgent)
-		rounds int // of 9 s
 		want   map[string]Health
 	}{
-		"a script fails":       {errDown, func(a *fakeAgent) { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "script"} }, 4, unhealthy},
-		"it leaves":            {errDown, func(a *fakeAgent) { clear(a.services) }, 4, none},
-		"a timeout is no stop": {context.DeadlineExceeded, func(a *fakeAgent) { clear(a.services) }, 1, none},
-		"a refusal is no stop": {api.StatusError{Code: http.StatusTooManyRequests}, func(a *fakeAgent) { clear(a.services) }, 1, none},
+		"a script fails": {func(a *fakeAgent) { a.critical["c"] = consul.FailingCheck{ServiceID: "web", Type: "script"} }, unhealthy},
+		"it leaves":      {func(a *fakeAgent) { clear(a.services) }, none},
 	} {
 		watching(t, func(t *testing.T, a *fakeAgent) {
-			for range c.rounds {
-				a.after(time.Second, func() { a.down = c.err; c.change(a) })
+			for range 4 {
+				a.after(time.Second, func() { a.down = errDown; c.change(a) })
 				a.after(8*time.Second, func() { a.down = nil })
 			}
 			assert.Equal(t, c.want, a.after(0, nothing), name)
