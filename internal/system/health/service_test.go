@@ -133,30 +133,9 @@ func TestWarning(t *testing.T) {
 	})
 }
 
-// The grace after a restart of the Consul agent ends with its first healthy answer. A later crash of the service counts at once.
-func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var (
-			agent scriptedAgent
-			fit   atomic.Bool
-		)
-		agent.Store(instances{{ID: "web", Checks: 1}})
-		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
-			noneFloats.Dial, State{}, func(s State) { fit.Store(s.Fit) })
-		time.Sleep(time.Second / 2) // so that each change falls between two runs
-		agent.down.Store(true)
-		time.Sleep(time.Second)
-		agent.down.Store(false)
-		time.Sleep(time.Second)
-		assert.True(t, fit.Load(), "after the restart")
-
-		agent.Store(instances{{ID: "web", Checks: 1, Reason: "web is dead"}})
-		time.Sleep(time.Second)
-		assert.False(t, fit.Load(), "one interval after the crash")
-	})
-}
-
-func TestAgentRestartsBetweenTwoRuns(t *testing.T) {
+// following runs a test beside a check that asks the agent once a second, and has found the service healthy. The test begins a quarter
+// of a second after that run, so that its changes fall between two runs.
+func following(t *testing.T, test func(t *testing.T, agent *scriptedAgent, fit func() bool)) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
 			agent scriptedAgent
@@ -165,13 +144,34 @@ func TestAgentRestartsBetweenTwoRuns(t *testing.T) {
 		agent.Store(instances{checked("web", "")})
 		go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
 			noneFloats.Dial, State{}, func(s State) { fit.Store(s.Fit) })
-		time.Sleep(time.Second / 2) // so that the restart falls between two runs
+		time.Sleep(time.Second / 4)
+		test(t, &agent, fit.Load)
+	})
+}
+
+// The grace after a restart of the Consul agent ends with its first healthy answer. A later crash of the service counts at once.
+func TestServiceFailsAfterTheAgentHasRestarted(t *testing.T) {
+	following(t, func(t *testing.T, agent *scriptedAgent, fit func() bool) {
+		agent.down.Store(true)
+		time.Sleep(time.Second)
+		agent.down.Store(false)
+		time.Sleep(time.Second)
+		assert.True(t, fit(), "after the restart")
+
+		agent.Store(instances{checked("web", "web is dead")})
+		time.Sleep(time.Second)
+		assert.False(t, fit(), "one interval after the crash")
+	})
+}
+
+func TestAgentRestartsBetweenTwoRuns(t *testing.T) {
+	following(t, func(t *testing.T, agent *scriptedAgent, fit func() bool) {
 		agent.absences.Add(1)
 		agent.Store(instances{checked("web", "up is critical")})
 		time.Sleep(restartGrace)
-		assert.True(t, fit.Load(), "while the agent may not have checked it")
+		assert.True(t, fit(), "while the agent may not have checked it")
 		time.Sleep(time.Second)
-		assert.False(t, fit.Load(), "afterwards")
+		assert.False(t, fit(), "afterwards")
 	})
 }
 
@@ -184,25 +184,51 @@ func TestAnswerAfterTheAgentWasSlow(t *testing.T) {
 		"the service has left":        {nil, false},
 		"its heartbeat was held back": {instances{checked("web", "up is critical")}, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			var (
-				agent scriptedAgent
-				fit   atomic.Bool
-			)
-			agent.Store(instances{checked("web", "")})
-			go Check(t.Context(), config.Check{Service: "web", Interval: time.Second, Timeout: time.Second / 2, Rise: 1, Fall: 1}, &agent, nil,
-				noneFloats.Dial, State{}, func(s State) { fit.Store(s.Fit) })
-			time.Sleep(time.Second / 4) // so that each change falls between two runs
+		following(t, func(t *testing.T, agent *scriptedAgent, fit func() bool) {
 			agent.slow.Store(true)
 			agent.Store(c.answer)
 			time.Sleep(2 * time.Second)
-			assert.True(t, fit.Load(), "%s, without an answer", name)
+			assert.True(t, fit(), "%s, without an answer", name)
 
 			agent.slow.Store(false)
 			time.Sleep(time.Second + settleTime)
-			assert.Equal(t, c.fit, fit.Load(), "%s, after the next answer", name)
+			assert.Equal(t, c.fit, fit(), "%s, after the next answer", name)
 		})
 	}
+}
+
+// stallOnce is called after an incomplete answer. The retry, which comes after settleTime, times out, and the next run gets an answer.
+func stallOnce(agent *scriptedAgent) {
+	agent.slow.Store(true)
+	time.Sleep(settleTime)
+	agent.slow.Store(false)
+	time.Sleep(time.Second)
+}
+
+// The reload makes no progress during the stall, so that time must not count as time without the service.
+func TestAgentStallsInAReload(t *testing.T) {
+	following(t, func(t *testing.T, agent *scriptedAgent, fit func() bool) {
+		agent.Store(instances{})
+		time.Sleep(time.Second)
+		stallOnce(agent)
+		assert.True(t, fit(), "at the end of the stall")
+		agent.Store(instances{checked("web", "")})
+		time.Sleep(time.Second)
+		assert.True(t, fit(), "after the reload")
+	})
+}
+
+// Repeated stalls delay the result by restartGrace at most.
+func TestAgentStallsAfterEachAnswer(t *testing.T) {
+	following(t, func(t *testing.T, agent *scriptedAgent, fit func() bool) {
+		agent.Store(instances{})
+		time.Sleep(time.Second)
+		for began := time.Now(); time.Since(began) < restartGrace; {
+			assert.True(t, fit(), "after %s", time.Since(began))
+			stallOnce(agent)
+		}
+		assert.False(t, fit(), "after restartGrace")
+	})
 }
 
 // The result must stay, or a policy that loses a rule would take the address off every host.
