@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 )
 
@@ -31,7 +32,20 @@ func (c *Checks) Missed(expected string, from, to time.Time) {
 // MissedInSteps is [Checks.Missed] for work that loses a whole step to any stall, however short.
 func (c *Checks) MissedInSteps(expected string, from, to time.Time, step time.Duration) {
 	c.T.Helper()
-	allowed, stalled := to.Sub(from), stalls.Cost(from, to, step)
+	c.missed(expected, to.Sub(from), stalls.Cost(from, to, step))
+}
+
+// MissedTakeover is [Checks.Missed] for a standby that has not stood in for a host which was silent between two moments. The host
+// check must wait out its pause, so the standby has only the rest of that time for its work. A stall during the pause shortens
+// that rest too, because a host check that wakes up late discards the whole interval.
+func (c *Checks) MissedTakeover(from, to time.Time) {
+	c.T.Helper()
+	c.missed("a standby to take over after the host check's pause", to.Sub(from)-config.DefaultHostCheckPause,
+		stalls.Cost(from, to, config.DefaultHostCheckInterval))
+}
+
+func (c *Checks) missed(expected string, allowed, stalled time.Duration) {
+	c.T.Helper()
 	report := fmt.Sprintf("expected %s within %v, of which the machine's stalls took %v", expected, allowed.Round(time.Millisecond), stalled.Round(time.Millisecond))
 	if !excuses(stalled, allowed) {
 		c.FailNow(report + ": the program was late")

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/integration/lab"
 	"github.com/consul-vip/consul-vip/integration/scene"
 )
@@ -76,7 +75,7 @@ func ownerPauses(t *testing.T) {
 	s.Await(served(s.Scene, s.Owner()))
 	pages := stop()
 	if !slices.Contains(hostsOf(pages), standby.Name) {
-		s.MissedInSteps("the standby to stand in", began, back, config.DefaultHostCheckInterval)
+		s.MissedTakeover(began, back)
 	}
 	s.noLongGap(began, pages)
 }

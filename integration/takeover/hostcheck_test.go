@@ -139,8 +139,7 @@ func stalledAndTaken(s *scene.Scene, h *lab.Host) (next *lab.Host, back time.Tim
 	s.Pass(scene.Calm)
 	next = s.Owner()
 	if next == h {
-		// A host check that wakes up a few milliseconds late discards the whole interval.
-		s.MissedInSteps("another host than "+h.Name+" to take the address", began, back, config.DefaultHostCheckInterval)
+		s.MissedTakeover(began, back)
 	}
 	return next, back
 }
