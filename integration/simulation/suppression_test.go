@@ -155,6 +155,26 @@ func TestLateAnswerOfASwitchIsNoLoss(t *testing.T) {
 	})
 }
 
+// For ten minutes after a conflict, each handover needs a proof. The switch answers the successor's signals in the name of the owner that
+// has just released the address. That owner is far away, so the answers arrive only after the proof has begun.
+func TestSwitchAnswersForAnOwnerThatHasHandedOver(t *testing.T) {
+	inVariants(t, 3, func(t *testing.T, seed uint64) {
+		s := newScript(t, seed, shippedFailover(), 3)
+		s.nuisances = nuisances{lateWatch} // the owner releases before the successor is ready
+		s.behind(answersProbes)
+		s.perform(func() {
+			forgedClaim(s.cluster, s.on(s.owner()))
+			time.Sleep(5 * sec)
+			successor := s.otherThan(s.owner())
+			defer s.slowDown(s.owner().kernel.mac, lag{out: 30 * ms})()
+			before := len(s.log.String())
+			s.moveTo(successor)
+			assert.Zero(t, strings.Count(s.log.String()[before:], "[ERROR]"), "the handover has ended in a conflict, or in another error")
+			assert.True(t, s.owner() == successor, "the successor does not serve")
+		}, exitConflict)
+	})
+}
+
 // No broadcast probe arrives, so the later keeper has to ask the host that was silent at its takeover.
 func TestTwoKeepersMeetBehindASwitch(t *testing.T) {
 	t.Run("by default", func(t *testing.T) { twoKeepersMeet(t, 0, 3*sec) })

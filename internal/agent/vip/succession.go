@@ -65,6 +65,15 @@ func (s *succession) awaitsReleased(before []kv.Before) bool {
 	return s.handedOver() && slices.ContainsFunc(before, func(b kv.Before) bool { return b.Node == s.previous.From })
 }
 
+// releasedOwner returns the owner that has handed the address over, if its released frame has removed that owner from before.
+func (s *succession) releasedOwner(before []kv.Before) []kv.Before {
+	if !s.handedOver() || s.awaitsReleased(before) {
+		return nil
+	}
+	owner, _ := split(s.before, func(b kv.Before) bool { return b.Node == s.previous.From })
+	return owner
+}
+
 // ttlBegan returns the time from which the previous owners' TTLs count. This is the release of the lock if the record dates it, and
 // otherwise the time at which this host acquired the lock.
 func (s *succession) ttlBegan(acquired time.Time) time.Time {

@@ -14,6 +14,7 @@ import (
 	"github.com/consul-vip/consul-vip/announcer"
 	"github.com/consul-vip/consul-vip/config"
 	"github.com/consul-vip/consul-vip/internal/agent/binding"
+	"github.com/consul-vip/consul-vip/internal/agent/failover"
 	"github.com/consul-vip/consul-vip/internal/agent/link"
 	"github.com/consul-vip/consul-vip/internal/peer"
 	"github.com/consul-vip/consul-vip/internal/testkit/fixture"
@@ -91,6 +92,36 @@ func TestTakeoverAfterATransfer(t *testing.T) {
 				assert.Equal(t, holdEnded, o.how)
 				assert.Equal(t, with(test.calls, bindsAndReleases), f.recorded())
 			})
+		})
+	}
+}
+
+// The owner h2 has handed the address over, and has sent its released frame unless before lists it.
+func TestProofAfterAConflictAsksTheReleasedOwner(t *testing.T) {
+	type proof struct {
+		owners, strangers int
+		timeout           time.Duration
+	}
+	cleared := new(failover.Clearance)
+	stranger := &kv.Contested{MAC: strangerMAC.String()}
+	for name, test := range map[string]struct {
+		clearance *failover.Clearance
+		stranger  *kv.Contested
+		before    []kv.Before
+		want      proof
+	}{
+		"released":                       {cleared, stranger, nil, proof{1, 1, switchAnswerTime}},
+		"the stranger was on its host":   {cleared, &kv.Contested{MAC: h2.MAC}, nil, proof{1, 0, switchAnswerTime}},
+		"beside an earlier owner":        {cleared, stranger, []kv.Before{h3}, proof{2, 1, 20 * time.Second}},
+		"not released":                   {cleared, stranger, []kv.Before{h2}, proof{1, 1, 15 * time.Second}},
+		"no signals for a switch to see": {nil, stranger, nil, proof{0, 1, 0}},
+		"no conflict":                    {cleared, nil, []kv.Before{h3}, proof{1, 0, 20 * time.Second}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := transferred
+			s.stranger = test.stranger
+			c := (&takeover{vip: newFakeVIP(nil).vip, succession: &s, clearance: test.clearance}).proofConfig(test.before)
+			assert.Equal(t, test.want, proof{len(c.Owners), len(c.Strangers), c.Timeout})
 		})
 	}
 }
