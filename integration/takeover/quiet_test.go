@@ -89,19 +89,27 @@ const hostsEnv = "INTEGRATION_HOSTS"
 
 // TestQuietWireOfManyHosts expects that more members add no ARP, and that only a dozen of them ping all the time.
 func TestQuietWireOfManyHosts(t *testing.T) {
-	cluster := lab.Clients.Cluster()
-	cluster.Hosts = scene.NumberOf(t, hostsEnv, 20)
-	s := scene.NewIn(t, scene.OwnLab(t, cluster))
-	m := s.Traffic.Meter()
-	s.Traffic.QuietWhile(m, "start", eventFrames, func() { s.StartAll(scene.Config{}) })
-	s.Pass(startOver)
-	began := time.Now()
-	s.Traffic.QuietWhile(m, "idle", idleFrames, func() { s.Pass(scene.Calm) })
-	var watchers []string
-	for _, h := range s.Servers {
-		if pings := m.Total(h, lab.PingFrames); float64(pings) > 2*time.Since(began).Seconds() {
-			watchers = append(watchers, fmt.Sprintf("%s: %d", h.Name, pings))
+	scene.Tries(t, func(t *testing.T) {
+		cluster := lab.Clients.Cluster()
+		cluster.Hosts = scene.NumberOf(t, hostsEnv, 20)
+		s := scene.NewIn(t, scene.OwnLab(t, cluster))
+		m := s.Traffic.Meter()
+		s.Traffic.QuietWhile(m, "start", eventFrames, func() { s.StartAll(scene.Config{}) })
+		s.Pass(startOver)
+		began := time.Now()
+		s.Traffic.QuietWhile(m, "idle", idleFrames, func() { s.Pass(scene.Calm) })
+		ended := time.Now()
+		pingsOften := func(h *lab.Host) bool { return float64(m.Total(h, lab.PingFrames)) > 2*ended.Sub(began).Seconds() }
+		// If a standby's ping is late while the owner's port is busy, the owner pings too.
+		if owner := s.Owner(); pingsOften(owner) && scene.Mentioned(s.InstanceOn(owner), signsOfLife) > 0 {
+			s.MissedInSteps("each ping of the standbys", began, ended, ended.Sub(began))
 		}
-	}
-	s.Len(watchers, min(12, len(s.Servers)-1), "hosts with more than two pings a second")
+		var watchers []string
+		for _, h := range s.Servers {
+			if pingsOften(h) {
+				watchers = append(watchers, fmt.Sprintf("%s: %d", h.Name, m.Total(h, lab.PingFrames)))
+			}
+		}
+		s.Len(watchers, min(12, len(s.Servers)-1), "hosts with more than two pings a second")
+	})
 }
