@@ -45,6 +45,7 @@ type Clearance struct {
 	previous      []announcer.Host           // the previous owners, whose release the takeover's proof awaits
 	handover      bool                       // the previous owner has transferred the lock
 	found         station                    // the latest stand-in found; its claims count even if its signals get lost
+	claimant      station                    // the latest member that has claimed the address while the keys listed its MAC
 	serving       station                    // the latest "serving" signal; zero if a member has stopped since
 	stopped       station                    // the latest member that has signalled that it has stopped
 	waited        bool                       // AwaitClearance has waited once, so a claiming host's agent had time to signal
@@ -316,8 +317,26 @@ func (c *Clearance) showsStandIn(mac net.HardwareAddr) bool {
 		// owner.
 		return !previous || !c.handover
 	}
-	node := e.identify(mac).node
-	return !previous && node != "" && !(c.waited && e.reportsProgram(node))
+	if previous {
+		return false
+	}
+	node := c.memberWith(mac)
+	return node != "" && !(c.waited && e.reportsProgram(node))
+}
+
+// memberWith returns the member that has sent a claim from a MAC, or an empty string. If the keys stop listing the MAC, it remains
+// that member's for as long as a killed agent's kernel may keep the address. The reason is that the next agent on that host
+// publishes no MAC at first if it has only a pool, because it opens no link before it has read the pool's services.
+func (c *Clearance) memberWith(mac net.HardwareAddr) string {
+	if from := c.elector.identify(mac); from.node != "" {
+		from.at = time.Now()
+		c.claimant = from
+		return from.node
+	}
+	if slices.Equal(c.claimant.mac, mac) && time.Since(c.claimant.at) < c.elector.address.LocalState().Lifetime+2*interval {
+		return c.claimant.node
+	}
+	return ""
 }
 
 // awaitStopped waits for holderInterval. It returns early if a "stopped" signal has arrived after the time since.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/consul-vip/consul-vip/announcer"
+	"github.com/consul-vip/consul-vip/lease/kv"
 )
 
 // awaitClearance gives h2 the lock, which h1 had before. The result arrives on the channel.
@@ -239,5 +240,21 @@ func TestClearanceRemembersTheOwnerThatItHasFound(t *testing.T) {
 		result := r.awaitClearance(false)
 		synctest.Sleep(sec)
 		assert.Empty(t, result)
+	})
+}
+
+// The stand-in's agent was killed, and its kernel still answers. The next agent there has only a pool, so its first key lists no MAC.
+// A host that answers for longer than the address's lifetime has another program, with which the proof deals.
+func TestClearanceWaitsForAStandInWhoseKeyLosesItsMAC(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		r.set(func() { r.answering = []byte{h1, h3} })
+		result := r.awaitClearance(false)
+		synctest.Sleep(holderInterval)
+		r.keys.Set(keysOf(heldBy("h2"), member(h1), member(h2), member(h3, func(m *kv.Member) { m.Links = nil })))
+		synctest.Sleep(deadMan + interval)
+		require.Empty(t, result, "cleared while the stand-in's kernel may have the address")
+
+		synctest.Sleep(2 * interval)
+		assert.Len(t, result, 1, "still waits after the address's lifetime")
 	})
 }
