@@ -72,6 +72,18 @@ func TestRestartOfTheOwnersConsulAgent(t *testing.T) {
 	})
 }
 
+// The requests of a service check time out while the owner's Consul agent stalls. That says nothing of the service.
+func TestStallOfTheOwnersConsulAgent(t *testing.T) {
+	inScripts(t, requiring(shippedConfig(), web), func(s script, owner *host) {
+		moves := s.watchMoves()
+		owner.consul.Freeze()
+		time.Sleep(2 * sec)
+		owner.consul.Thaw()
+		time.Sleep(20 * sec)
+		assert.Zero(s.t, moves(), "a healthy address has moved")
+	})
+}
+
 // TestHealedSplit lets a host stand in for 15 s in a room without Consul.
 func TestHealedSplit(t *testing.T) {
 	acquired := regexp.MustCompile(`(h\d+)\S* +hook: acquired`)

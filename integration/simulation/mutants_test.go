@@ -140,7 +140,7 @@ var serviceMutations = []mutation{
 		"a service is dead while the Consul agent does not answer",
 		"internal/system/health/service.go",
 		"return fmt.Errorf(\"%w: %w\", errNoResult, err)", "return err",
-		"moved because of a short fault|contends for|says that it is fit", "agent|move|pause",
+		"a healthy address has moved", "TestStallOfTheOwnersConsulAgent",
 	},
 	{
 		"a check has no timeout",
