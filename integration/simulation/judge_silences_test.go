@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -56,13 +57,13 @@ func TestANewProcessRemembersAConflictAnew(t *testing.T) {
 		cfg.VIPs[0].HostCheck, cfg.VIPs[0].OnConflict = slowHostCheck, config.ConflictContend
 		s := newScript(t, seed, cfg, 2)
 		s.behind(answersProbes)
+		proofs := func() int { return strings.Count(s.log.String(), "no station has the address") }
 		// expectHandover compares the judge with the agents.
 		expectHandover := func(probes bool) {
 			assert.Equal(t, probes, s.settings(s.addr, availability.Handover).Contested)
-			gap := s.watchGap(s.addr)
+			before := proofs()
 			s.suffers("drain", s.owner(), 10*sec)
-			down := gap()
-			assert.Equal(t, probes, down > sec, "the address is down for %s", down)
+			assert.Equal(t, probes, proofs() > before, "the handover needs a proof")
 		}
 		require.Empty(t, s.judged(func() {
 			s.suffers("forged claim", s.owner(), strangerMemory-2*time.Minute)

@@ -167,9 +167,10 @@ func TestSwitchAnswersForAnOwnerThatHasHandedOver(t *testing.T) {
 			time.Sleep(5 * sec)
 			successor := s.otherThan(s.owner())
 			defer s.slowDown(s.owner().kernel.mac, lag{out: 30 * ms})()
-			before := len(s.log.String())
+			errorLines := func() int { return strings.Count(s.log.String(), "[ERROR]") }
+			before := errorLines()
 			s.moveTo(successor)
-			assert.Zero(t, strings.Count(s.log.String()[before:], "[ERROR]"), "the handover has ended in a conflict, or in another error")
+			assert.Equal(t, before, errorLines(), "the handover has ended in a conflict, or in another error")
 			assert.True(t, s.owner() == successor, "the successor does not serve")
 		}, exitConflict)
 	})
